@@ -161,7 +161,7 @@ func TestBuildx_EveryOptionIsPassedOnOrRefused(t *testing.T) {
 		{option: "force-network-mode=host", operator: true, want: "access denied"},
 		{option: "cgroup-parent=x", operator: true, want: "access denied"},
 		{option: "shm-size=much", want: "invalid shm-size"},
-		{option: "build-arg:constraint:node==w1", want: "use skep build"},
+		{option: "build-arg:constraint:node==w1", want: "use 'skep build'"},
 		{option: "attest:sbom=", want: "an attestation of the type sbom is not supported"},
 		{option: "frontend.caps=of.a.later.buildx+forward", want: "the capability of.a.later.buildx"},
 		{option: "requestid=frontend.lint", want: "--check or --call is not supported"},

@@ -1,6 +1,7 @@
 // Package engine assembles the Docker Engine API, versions 1.24 to 1.56, from the
-// packages below it: hostapi, imageapi, networkapi, swarmapi and skepapi have the
-// handlers, and the others what these share.
+// packages below it. Most of those contain the handlers for one area (hostapi, imageapi,
+// networkapi, swarmapi, volumeapi, skepapi and so on). The rest, such as httpapi and
+// swarmstate, contain code that the handlers share.
 //
 // Its routes, JSON, texts and status codes are Docker's. An error is always
 // {"message": …}. A request for something that is not implemented gets 501 and a

@@ -123,7 +123,7 @@ func TestErrors_InASwarmAreDockers(t *testing.T) {
 		{"POST", "/services/create", `{"Name":"job","Mode":{"ReplicatedJob":{}},"UpdateConfig":{},"TaskTemplate":{"ContainerSpec":{"Image":"busybox"}}}`, 400, "Jobs may not have an update config"},
 		{"POST", "/services/create", `{"Name":"vol","TaskTemplate":{"ContainerSpec":{"Image":"busybox","Mounts":[{"Type":"cluster","Source":"v","Target":"/v"}]}}}`, 501, "cluster volumes are not supported yet"},
 		{"POST", "/services/create", `{"Name":"cred","TaskTemplate":{"ContainerSpec":{"Image":"busybox","Privileges":{"CredentialSpec":{"File":"x"}}}}}`, 501, "credential specs are not supported yet"},
-		{"POST", "/services/create", image(`,"Placement":{"Preferences":[{}]}`), 400, "malformed placement preference: only spread is known"},
+		{"POST", "/services/create", image(`,"Placement":{"Preferences":[{}]}`), 400, "malformed placement preference: only spread is supported"},
 		{"POST", "/services/create", `{"Name":"ul","TaskTemplate":{"ContainerSpec":{"Image":"busybox","Ulimits":[null]}}}`, 400, "malformed ulimit"},
 		{"POST", "/services/create", `{"Name":"two","Mode":{"Replicated":{},"Global":{}},"TaskTemplate":{"ContainerSpec":{"Image":"busybox"}}}`, 400, "must specify only one service mode"},
 		{"POST", "/services/create", `{"Name":"p1","EndpointSpec":{"Ports":[{"TargetPort":80,"PublishedPort":8123}]},"TaskTemplate":{"ContainerSpec":{"Image":"busybox"}}}`, 400, "port '8123' is already in use by service 'port' (PORT) as an ingress port"},

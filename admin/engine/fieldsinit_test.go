@@ -37,7 +37,7 @@ func forms(url, always, script, word string) outcome {
 
 const (
 	autolock = "appliance/testdata/autolock.txtar"
-	signing  = "beginning a swarm with a given root certificate"
+	signing  = "creating a swarm with your own root certificate"
 )
 
 func TestFields_Swarm(t *testing.T) {
@@ -127,7 +127,7 @@ func specFields(takes func(script, word string) outcome, refuses func(text strin
 		{"CAConfig.ExternalCAs[].Options", ca(known + `,"Options":{"a":"b"}`), refuses("options of an external CA are not supported")},
 		{"CAConfig.ExternalCAs[].Protocol", ca(`"Protocol":"odd","URL":"https://ca"`), refuses("unrecognized external CA protocol")},
 		{"CAConfig.ExternalCAs[].URL", ca(known), takes(external, "URL")},
-		{"CAConfig.ExternalCAs[].URL", ca(`"Protocol":"cfssl","URL":"ftp://x"`), refuses(`external CA URL "ftp://x" is not that of an HTTPS server`)},
+		{"CAConfig.ExternalCAs[].URL", ca(`"Protocol":"cfssl","URL":"ftp://x"`), refuses(`external CA URL "ftp://x" is not a valid HTTPS URL`)},
 		{"CAConfig.ForceRotate", `{"CAConfig":{"ForceRotate":1}}`, takes("admin/engine/swarmca_test.go", "ForceRotate")},
 		{"CAConfig.NodeCertExpiry", `{"CAConfig":{"NodeCertExpiry":7200000000000}}`, takes(commands, "--cert-expiry")},
 		{"CAConfig.NodeCertExpiry", `{"CAConfig":{"NodeCertExpiry":1}}`, refuses("minimum certificate expiry time is: 1h0m0s")},

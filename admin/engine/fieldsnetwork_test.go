@@ -39,6 +39,6 @@ func TestFields_Network(t *testing.T) {
 		{"Labels", `{"Labels":{"a":"b"}}`, on(`"Labels":{"a":"b"}`)}, // for whoever reads them
 		{"Name", `{"Name":"named"}`, on(`"Name":"named"`)},
 		{"Options", `{"Options":{"encrypt":""}}`, no(`unknown option "encrypt" of an overlay network`)},
-		{"Scope", `{"Scope":"local"}`, no("overlay networks are of scope swarm")},
+		{"Scope", `{"Scope":"local"}`, no("overlay networks must have the scope swarm")},
 	})
 }

@@ -101,7 +101,7 @@ func TestNetworkCheck_CoversAllNodesOnTheNetwork(t *testing.T) {
 		}
 		// This manager's own networks do not know it; the worker does not know the
 		// other task.
-		want := fmt.Sprintf("%s \"network %s is not on this node\" 0 []\nw1 \"\" 7 [\"a fault\"]\n  web.1.%s: ok \n  web.2.%s: not programmed the node does not know of it\n",
+		want := fmt.Sprintf("%s \"network %s is not on this node\" 0 []\nw1 \"\" 7 [\"a fault\"]\n  web.1.%s: ok \n  web.2.%s: not programmed the node has no entry for this endpoint\n",
 			c.Nodes[0].Hostname, net.ID, p.task.ID, own.ID)
 		if diff := cmp.Diff(want, told(c)); diff != "" {
 			t.Error(diff)
@@ -110,7 +110,7 @@ func TestNetworkCheck_CoversAllNodesOnTheNetwork(t *testing.T) {
 			t.Errorf("got %+v", c.Nodes[1])
 		}
 	}
-	if status, text := p.near.call(t, "GET /skep/networks/bridge/check", ""); status != http.StatusBadRequest || !strings.Contains(text, "not the swarm's") {
+	if status, text := p.near.call(t, "GET /skep/networks/bridge/check", ""); status != http.StatusBadRequest || !strings.Contains(text, "not a swarm network") {
 		t.Errorf("got %d %s", status, text)
 	}
 	if status, text := p.near.call(t, "GET /skep/networks/nosuch/check", ""); status != http.StatusNotFound || !strings.Contains(text, "network nosuch not found") {
@@ -127,7 +127,7 @@ func TestNetworkCheck_NamesUnavailableNodesWithoutWaiting(t *testing.T) {
 		return object.NodeCheck{}, errors.New("late")
 	})
 	// The node stays silent until the test is over, so any reply shows that the check did not wait for it.
-	if got := p.check(t, "front").Nodes[1]; got.Unavailable != "it does not answer" || got.Hostname != "w1" {
+	if got := p.check(t, "front").Nodes[1]; got.Unavailable != "it does not respond" || got.Hostname != "w1" {
 		t.Errorf("got %+v", got)
 	}
 	p.refuse(errors.New("no session"))

@@ -227,9 +227,9 @@ func TestNetworks_WhatCannotBeIsRefused(t *testing.T) {
 		status int
 		text   string
 	}{
-		create(`"Scope":"local"`):                                                                   {400, "overlay networks are of scope swarm"},
+		create(`"Scope":"local"`):                                                                   {400, "overlay networks must have the scope swarm"},
 		create(`"EnableIPv4":false`):                                                                {400, "IPv4 cannot be disabled in a Swarm scoped network"},
-		create(`"ConfigFrom":{"Network":"y"}`):                                                      {400, "configuration networks are for the drivers bridge, macvlan and ipvlan"},
+		create(`"ConfigFrom":{"Network":"y"}`):                                                      {400, "config-only networks are supported only for the drivers bridge, macvlan and ipvlan"},
 		create(`"IPAM":{"Driver":"odd"}`):                                                           {404, `plugin "odd" not found`},
 		create(`"Ingress":true`):                                                                    {409, "ingress network (" + m.ingress(t) + ") is already present"},
 		create(`"Ingress":true,"Internal":true`):                                                    {400, "ingress network cannot be internal"},

@@ -189,7 +189,7 @@ func TestWithoutLeader_TheAnswerSaysSo(t *testing.T) {
 	}
 	var info system.Info
 	m.ok(t, "GET", "/info", "", &info)
-	if !strings.Contains(info.Swarm.Error, "does not have a leader") || !strings.Contains(strings.Join(info.Warnings, " "), "knows of no leader") {
+	if !strings.Contains(info.Swarm.Error, "does not have a leader") || !strings.Contains(strings.Join(info.Warnings, " "), "cannot reach a leader") {
 		t.Errorf("the node's part in it is %+v, with %q", info.Swarm, info.Warnings)
 	}
 }

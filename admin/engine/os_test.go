@@ -54,7 +54,7 @@ func TestOS_IsForAdminsOnTheImage(t *testing.T) {
 	n := newLocked(t)
 	for _, path := range []string{"update", "rollback", "reboot", "poweroff", "install", "reset"} {
 		if w := n.do(admin.Admin, http.MethodPost, "/skep/os/"+path, ""); w.Code != http.StatusNotImplemented ||
-			!strings.Contains(w.Body.String(), "an operating system of its own") {
+			!strings.Contains(w.Body.String(), "does not run Skep's OS image") {
 			t.Errorf("%s without the image: %d %s", path, w.Code, w.Body)
 		}
 		if w := n.do(admin.Operator, http.MethodPost, "/skep/os/"+path, ""); w.Code != http.StatusForbidden {

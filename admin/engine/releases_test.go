@@ -199,7 +199,7 @@ func TestRelease_KeepsTheFilesOfTheLastTen(t *testing.T) {
 	if slices.Sort(left); !slices.Equal(left, slices.Sorted(slices.Values(parts[2:]))) {
 		t.Errorf("%d files are left: %v", len(left), left)
 	}
-	w.do("DELETE /secrets/"+parts[2], "", "has files of release 3 of stack s")
+	w.do("DELETE /secrets/"+parts[2], "", "holds files of release 3 of stack s")
 	w.do("POST /skep/stacks/s/rollback", api.RollbackRequest{To: 2}, "has no release 2")
 	if w.request("rollback", api.RollbackRequest{To: 3}); w.service("web").Spec.TaskTemplate.ContainerSpec.Secrets[0].SecretName != parts[2] {
 		t.Error("the rollback has not brought the file back")
@@ -239,7 +239,7 @@ func TestRelease_StopsNoTaskForAnImageThatCannotBeFound(t *testing.T) {
 		tx.Create(&object.Task{ID: "t", ServiceID: db.ID, SpecVersion: db.SpecVersion, Slot: 1, DesiredState: swarm.TaskStateRunning, Status: running})
 	})
 	status, answer := w.call(t, "POST /skep/stacks/s/releases", `{"Services": [{"Name": "s_db", "Labels": {"`+api.StackLabel+`": "s"}, "TaskTemplate": {"ContainerSpec": {"Image": "app:typo"}}}]}`)
-	if status != http.StatusBadRequest || !strings.Contains(answer, "its tasks would stop for the image app:typo") {
+	if status != http.StatusBadRequest || !strings.Contains(answer, "its running tasks would be stopped to switch to the image app:typo") {
 		t.Errorf("%d %s", status, answer)
 	}
 }

@@ -317,7 +317,7 @@ func TestRemote_SaysWhichNodeIsNotThere(t *testing.T) {
 	p.refuse(errkind.Errorf(errdefs.ErrNotFound, "it has no session"))
 	check("node w1 is not available: it has no session")
 	p.refuse(context.DeadlineExceeded)
-	check("node w1 is not available: it does not answer")
+	check("node w1 is not available: it does not respond")
 	p.refuse(errors.New("must not be asked"))
 	p.members.store.Write(t, func(tx *store.Tx) {
 		n, _ := p.members.store.Snapshot().Nodes.Get(p.task.NodeID)

@@ -195,7 +195,7 @@ func TestRoles_WhatAnOperatorHasKnownIsNoNewTarget(t *testing.T) {
 		w.role = admin.Operator
 		learn(w)
 		w.role = admin.Admin
-		w.do("POST /volumes/create", `{"Name":"pg","Driver":"skep","DriverOpts":{"backup":"offsite"}}`, "an operator has written secret offsite")
+		w.do("POST /volumes/create", `{"Name":"pg","Driver":"skep","DriverOpts":{"backup":"offsite"}}`, "secret offsite as a backup target: an operator created it")
 	}
 }
 
@@ -214,9 +214,9 @@ func TestRoles_AnOperatorPlantsNothingForAnAdminsDeployment(t *testing.T) {
 		w.do(fmt.Sprintf("POST /configs/script/update?version=%d", o.Version.Index), map[string]any{"Name": "script", "Labels": inStack}, "access denied")
 	}
 	w.do("POST /skep/configs/script/replace", w.payload("script", nil, another), "access denied")
-	w.do("POST /secrets/create", w.payload(api.PartName("s", []byte(ours)), inStack, another), "follow from their data")
+	w.do("POST /secrets/create", w.payload(api.PartName("s", []byte(ours)), inStack, another), "must match a hash of the data")
 	w.do("POST /secrets/create", w.payload(api.PartName("s", []byte(ours)), inStack, ours), "")
-	w.do("POST /skep/secrets/"+api.PartName("s", []byte(ours))+"/replace", w.payload("", nil, another), "kept by Skep")
+	w.do("POST /skep/secrets/"+api.PartName("s", []byte(ours))+"/replace", w.payload("", nil, another), "managed by Skep")
 	for name, claimed := range map[string]string{"honest": "app", "planted": "busybox"} {
 		spec := w.spec(name, "", "", false)
 		spec.Labels = map[string]string{"com.docker.stack.image": claimed}

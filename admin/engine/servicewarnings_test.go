@@ -81,7 +81,7 @@ func TestTraps_AnUpdateSaysThatItRunsAJobAgain(t *testing.T) {
 }
 
 func TestTraps_AJobWithoutALimitOfAttemptsIsNamed(t *testing.T) {
-	const endless = "without end"
+	const endless = "retried forever"
 	w := newVolumeSwarm(t)
 	silentOn(t, w.create(withMounts("web", 1)), endless)
 	job := plainJob("mail")
@@ -150,7 +150,7 @@ func TestTraps_StartFirstWarnsOfTwoWritersOnAShare(t *testing.T) {
 }
 
 func TestTraps_ADatabaseKeepsItsPassword(t *testing.T) {
-	const keeps = "keeps the password"
+	const keeps = "keeps its current password"
 	w := newVolumeSwarm(t)
 	secret := func(name string) []*swarm.SecretReference {
 		w.do("POST /secrets/create", `{"Name":"`+name+`","Data":"eAo="}`, "")
@@ -188,8 +188,8 @@ func TestTraps_AReleaseSaysThatADatabaseKeepsItsPassword(t *testing.T) {
 		return strings.Join(w.request("releases", req).Warnings, "\n")
 	}
 	deploy("1", "old")
-	silentOn(t, deploy("2", "old"), "keeps the password")
-	warnsOf(t, deploy("2", "new"), "keeps the password")
+	silentOn(t, deploy("2", "old"), "keeps its current password")
+	warnsOf(t, deploy("2", "new"), "keeps its current password")
 }
 
 func TestTraps_AMisspeltConstraintIsNamed(t *testing.T) {

@@ -65,7 +65,7 @@ func TestSites_RenewalsKeepToTheLimits(t *testing.T) {
 func TestSites_BadCredentialsAndNamesAreRefused(t *testing.T) {
 	m := certified(t, func(*object.Certificate) {})
 	for _, c := range []struct{ path, body, want string }{
-		{api.HTTPRenewPath, `{"Names":["b.test"]}`, `"b.test" is no host`},
+		{api.HTTPRenewPath, `{"Names":["b.test"]}`, `"b.test" is not a host`},
 		{api.HTTPEnablePath, `{"Binding":{"KeyID":"k","HMAC":"not base64"}}`, "eab-hmac-file: "},
 		{api.DNSAddPath, `{"Zone":"*.a.test","Kind":"rfc2136"}`, "zone: "},
 		{api.DNSAddPath, `{"Zone":"a.test","Kind":"rfc2136","Options":{"image":"x"}}`, "image: "},

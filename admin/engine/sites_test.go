@@ -104,7 +104,7 @@ func TestSites_AWildcardIsNoRouteForForwardAuthentication(t *testing.T) {
 	}
 	var s api.HTTPStatus
 	m.ok(t, "GET", api.HTTPStatusPath, "", &s)
-	if got := s.Routes[1].Error; !strings.Contains(got, "no route of this swarm has login.a.test/") {
+	if got := s.Routes[1].Error; !strings.Contains(got, "no route of this swarm serves login.a.test/") {
 		t.Errorf("got %q", got)
 	}
 }

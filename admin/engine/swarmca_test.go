@@ -64,7 +64,7 @@ func TestSwarm_RefusesRootsThatItCannotHave(t *testing.T) {
 		{"nobody has the key", func(c *swarm.CAConfig) { c.SigningCACert = string(root.PEM()) }, "there must be at least one valid, reachable external CA corresponding to the desired CA certificate"},
 		{"unknown protocol", func(c *swarm.CAConfig) { c.ExternalCAs = []*swarm.ExternalCA{{Protocol: "acme", URL: "https://x"}} }, "unrecognized external CA protocol: only cfssl is known"},
 		{"null", func(c *swarm.CAConfig) { c.ExternalCAs = []*swarm.ExternalCA{nil} }, "unrecognized external CA protocol: only cfssl is known"},
-		{"in the clear", func(c *swarm.CAConfig) { c.ExternalCAs = []*swarm.ExternalCA{{Protocol: "cfssl", URL: "http://x"}} }, `external CA URL "http://x" is not that of an HTTPS server`},
+		{"in the clear", func(c *swarm.CAConfig) { c.ExternalCAs = []*swarm.ExternalCA{{Protocol: "cfssl", URL: "http://x"}} }, `external CA URL "http://x" is not a valid HTTPS URL`},
 	}
 	for _, tt := range tests {
 		if status, text := updateCA(t, m, tt.change); status != 400 || text != tt.text {

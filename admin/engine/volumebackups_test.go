@@ -82,7 +82,7 @@ func TestRule_ARestorePicksBackupsThatBelongTogether(t *testing.T) {
 		"pg":  {{ID: "pg1", Series: pg, Taken: 1}, {ID: "pg2", Series: pg, Taken: 2}, {ID: "pg3", Series: pg, Taken: 3}},
 		"wal": {{ID: "wal1", Series: wal, Taken: 1}, {ID: "wal2", Series: wal, Taken: 2, Flaw: object.FlawDamaged}},
 	}
-	if answer := w.wouldRestore("", "pg1"); !strings.Contains(answer, "Backup wal1 of volume wal is from the same instant") || !strings.Contains(answer, "skep volume restore --together pg") {
+	if answer := w.wouldRestore("", "pg1"); !strings.Contains(answer, "Backup wal1 of volume wal is from the same point in time") || !strings.Contains(answer, "skep volume restore --together pg") {
 		t.Errorf("got %s", answer)
 	}
 	w.wouldRestore(`,"As":"copy"`, "pg1")

@@ -36,12 +36,12 @@ func TestVolumePromote_GivesEachVolumeOfATaskWhatWasShown(t *testing.T) {
 		t.Errorf("a client of an earlier version would agree to what it cannot show: %s", earlier)
 	}
 	shown := w.do("GET /skep/volumes/pg/promotions?group=1", "", "")
-	for _, want := range []string{"different instants", "local volume uploads"} {
+	for _, want := range []string{"different points in time", "local volume uploads"} {
 		if !strings.Contains(shown, want) {
 			t.Errorf("the proposal lacks %q: %s", want, shown)
 		}
 	}
-	w.do("POST /skep/volumes/pg/promote", strings.Replace(shown, `"ID":"own"`, `"ID":"foreign"`, 1), "not the one that was shown")
+	w.do("POST /skep/volumes/pg/promote", strings.Replace(shown, `"ID":"own"`, `"ID":"foreign"`, 1), "has changed since it was shown")
 	w.do("POST /skep/volumes/pg/promote", shown, "")
 	pg, wal, logs := w.record("pg"), w.record("wal"), w.record("logs")
 	restores := wal.Move != nil && wal.Move.To == pg.Home && wal.Move.Restore.Snapshot == "own"
@@ -60,7 +60,7 @@ func TestVolume_ThatGoesBackAloneWarnsOfTheOthers(t *testing.T) {
 	w.backups = []object.Backup{{ID: "own", Series: w.record("pg").ID, Taken: 1}}
 	standby := volumes.Piece{Node: w.m.nodeID, ID: w.record("pg").ID, Role: volumes.Copy}
 
-	const warning = "Volume wal of the same tasks keeps its present data"
+	const warning = "Volume wal, which the same tasks use, keeps its current data"
 	if shown := w.do("GET /skep/volumes/pg/promotions?group=1&data="+standby.Handle(), "", ""); !strings.Contains(shown, warning) || !strings.Contains(shown, `"Followers":["wal"]`) {
 		t.Errorf("a promotion: %s", shown)
 	}

@@ -271,7 +271,7 @@ func TestVolumes_DockersRoutesShowAndGuardRecords(t *testing.T) {
 	w.put(withMounts("db", 1, swarmMount("pg", "copies=2")), "")
 	w.do("DELETE /volumes/pg?force=1", "", "in use by service db")
 	w.do("POST /containers/create", `{"Image":"base","HostConfig":{"Binds":["pg:/d"]}}`, "is on wrk1")
-	w.do("POST /volumes/create", `{"Name":"pg","Driver":"local"}`, "is a volume of the swarm")
+	w.do("POST /volumes/create", `{"Name":"pg","Driver":"local"}`, "is a swarm volume")
 	w.loseWorker()
 	w.do("DELETE /nodes/wrk1", "", "these volumes: pg")
 	w.m.leaderless = true
@@ -308,7 +308,7 @@ func TestVolumes_TargetsAreTriedAndForAdmins(t *testing.T) {
 	w.target("typo", "wrong", "")
 	w.do("POST /secrets/create", `{"Name":"other","Data":"eA=="}`, "")
 	w.put(withMounts("db", 1, swarmMount("pg", "backup=typo")), "wrong password")
-	w.put(withMounts("db", 1, swarmMount("pg", "backup=other")), "is no backup target")
+	w.put(withMounts("db", 1, swarmMount("pg", "backup=other")), "is not a valid backup target")
 	w.role = admin.Operator
 	w.put(withMounts("db", 1, swarmMount("pg", "backup=offsite")), "access denied")
 	w.do("GET /skep/volumes/pg/backups?from=offsite", "", "access denied")
@@ -382,7 +382,7 @@ func TestVolumes_AdoptMovePromote(t *testing.T) {
 	w.loseWorker()
 	shown := w.do("GET /skep/volumes/pg/promotions", "", "")
 	copied(time.Hour)
-	w.do("POST /skep/volumes/pg/promote", shown, "not the one that was shown")
+	w.do("POST /skep/volumes/pg/promote", shown, "has changed since it was shown")
 	copied(time.Second)
 	w.do("POST /skep/volumes/pg/promote", shown, "")
 	if v := w.record("pg"); v.Home != w.m.nodeID || v.Origin != object.OriginCopy {

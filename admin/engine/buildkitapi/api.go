@@ -102,7 +102,7 @@ func (a *API) serveCalls(w http.ResponseWriter, r *http.Request) error {
 // must be deferred.
 func (a *API) recoverPanic(ctx context.Context, err *error) {
 	if p := recover(); p != nil {
-		a.Router.Logger.ErrorContext(ctx, "failed call of buildx", "panic", p, "stack", string(debug.Stack()))
-		*err = status.Error(codes.Internal, "the node's builder has failed: see its log")
+		a.Router.Logger.ErrorContext(ctx, "panic while handling a buildx request", "panic", p, "stack", string(debug.Stack()))
+		*err = status.Error(codes.Internal, "internal error in the node's builder: see the node's log")
 	}
 }

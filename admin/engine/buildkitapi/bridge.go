@@ -111,7 +111,7 @@ func (g *bridge) Return(ctx context.Context, call *gateway.ReturnRequest) (*gate
 	case b.returned <- outcome{id: call.GetResult().GetRef().GetId(), err: status.ErrorProto(call.GetError())}:
 		return &gateway.ReturnResponse{}, nil
 	default:
-		return nil, errors.New("the build has returned already")
+		return nil, errors.New("the client has already sent the result of this build")
 	}
 }
 

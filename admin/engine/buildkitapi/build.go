@@ -76,7 +76,7 @@ func (c *connection) begin(req *control.SolveRequest) (*build, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if b.request != nil {
-		return nil, status.Errorf(codes.AlreadyExists, "the build %.40q exists", b.ref)
+		return nil, status.Errorf(codes.AlreadyExists, "a build with the reference %.40q already exists", b.ref)
 	}
 	b.request = req
 	close(b.begun)

@@ -10,6 +10,6 @@
 //	LLBBridge.Solve (the options)    ──►  builds, and saves the image
 //	LLBBridge.Return                 ──►  ends Control.Solve with the image's ID
 //
-// The calls of one build share a connection, so nothing of it is visible to other callers, and nothing runs while
-// there is no connection.
+// The calls of one build share a connection, so other callers cannot see the build, and nothing runs while
+// no client is connected.
 package buildkitapi

@@ -143,7 +143,7 @@ func (s *checkedStream) RecvMsg(m any) error {
 		return err
 	}
 	if s.listed {
-		return errors.New("the client has listed a file after the last one")
+		return errors.New("protocol error: the client sent another file entry after the end of its file list")
 	}
 	s.listed = p.GetStat() == nil
 	return nil

@@ -179,7 +179,7 @@ func (r *request) setNamed(kind, name, value string, results map[string]*pb.Defi
 	switch kind {
 	case "build-arg":
 		if strings.HasPrefix(name, "constraint:") || strings.HasPrefix(name, "affinity:") {
-			return httpapi.Invalid("buildx cannot choose a node of the pool: use skep build for --build-arg %s", name)
+			return httpapi.Invalid("buildx cannot choose a node of the pool: use 'skep build' for --build-arg %s", name)
 		}
 		r.Args[name] = &value
 	case "label":
@@ -230,7 +230,7 @@ func (r *request) importCaches(all []*control.CacheOptionsEntry) {
 		if e.GetType() == "registry" {
 			r.CacheFrom = append(r.CacheFrom, e.GetAttrs()["ref"])
 		} else {
-			r.warnings = append(r.warnings, fmt.Sprintf("--cache-from type=%s is not used: the node's builder takes only images", e.GetType()))
+			r.warnings = append(r.warnings, fmt.Sprintf("--cache-from type=%s is ignored: the node's builder supports only images as cache sources", e.GetType()))
 		}
 	}
 }

@@ -1,2 +1,2 @@
-// Package eventlog keeps the last events of a node and its swarm, and serves them as GET /events.
+// Package eventlog keeps the most recent events of a node and its swarm, and serves them as GET /events.
 package eventlog

@@ -142,8 +142,8 @@ func AllowChange(ctx context.Context, s *store.Snapshot, kind, id string, a swar
 	if !isAdmins {
 		return nil
 	}
-	return errkind.Errorf(errdefs.ErrPermissionDenied, "access denied: %s %s is or was a backup target, or in a service with access to the host, "+
-		"so changing or removing it is for %s. You can use another name", kind, a.Name, admin.Admin)
+	return errkind.Errorf(errdefs.ErrPermissionDenied, "access denied: %s %s is or was used as a backup target or by a service with access to the host, "+
+		"so changing or removing it requires the %s role. You can use another name", kind, a.Name, admin.Admin)
 }
 
 // CheckNewTarget refuses a secret as a backup target if an operator may know its password: one has written
@@ -155,16 +155,16 @@ func CheckNewTarget(s *store.Snapshot, name, stack string) error {
 		return nil
 	}
 	if custody.Known(secret) {
-		return httpapi.Invalid("an operator has written secret %s or given it to a service, and the password of a backup target opens the swarm's keys: "+
-			"use a new secret with another password", name)
+		return httpapi.Invalid("cannot use secret %s as a backup target: an operator created it or added it to a service, so may know its password, "+
+			"which would decrypt the swarm's keys. Create a new secret with a different password", name)
 	}
 	// An earlier version has left no marks, so the services that mount it now count, too.
 	for _, svc := range custody.UsesIn(s).Services(secret.ID, custody.Mount) {
 		sameStack := stack != "" && svc.Spec.Labels[volumes.StackLabel] == stack
 		mayBeOperators := !sameStack && !reachesHost(s, svc.Spec)
 		if mayBeOperators {
-			return httpapi.Invalid("service %s has read secret %s, and the password of a backup target opens the swarm's keys: use a new secret with another password. "+
-				"If the service is yours, take the secret from it, and add it again afterwards", svc.Spec.Name, name)
+			return httpapi.Invalid("service %s has read secret %s, so it cannot be a backup target, whose password decrypts the swarm's keys. "+
+				"Create a new secret with a different password. If you trust the service, remove the secret from it, and add it again afterwards", svc.Spec.Name, name)
 		}
 	}
 	return nil

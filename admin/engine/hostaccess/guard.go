@@ -42,7 +42,7 @@ func AllowHost(ctx context.Context, what string) error {
 	if what == "" || admin.Caller(ctx).Role >= admin.Admin {
 		return nil
 	}
-	return errkind.Errorf(errdefs.ErrPermissionDenied, "access denied: %s gives access to the host and is for %s", what, admin.Admin)
+	return errkind.Errorf(errdefs.ErrPermissionDenied, "access denied: %s gives access to the host and requires the %s role", what, admin.Admin)
 }
 
 // Allow is [AllowHost] for a decision of package rights. For an admin no object is looked up.

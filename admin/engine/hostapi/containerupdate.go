@@ -26,7 +26,7 @@ func (a *ContainerAPI) containerUpdate(w http.ResponseWriter, r *http.Request) e
 		u.PidsLimit = nil // these clients always send one
 	}
 	if !u.RestartPolicy.IsNone() && a.Locator.CheckTaskContainer(ctx, ref) == nil {
-		return errkind.Errorf(errdefs.ErrConflict, "container %s is a service's: use docker service update --restart-condition", ref)
+		return errkind.Errorf(errdefs.ErrConflict, "container %s belongs to a service: change its restart policy with 'docker service update --restart-condition'", ref)
 	}
 	warnings, err := a.Containers.Update(ctx, ref, u)
 	if err != nil {

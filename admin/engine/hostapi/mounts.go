@@ -71,7 +71,7 @@ func VolatileWarnings(volatile func(path string) bool, h *container.HostConfig) 
 	}
 	for _, source := range sources {
 		if volatile != nil && volatile(source) {
-			warnings = append(warnings, fmt.Sprintf("%s is in memory on the OS image: what is written there is lost at a reboot; use a volume, or a directory in /srv", source))
+			warnings = append(warnings, fmt.Sprintf("%s is in memory on the OS image: data written there is lost at a reboot; use a volume, or a directory in /srv", source))
 		}
 	}
 	return warnings

@@ -20,7 +20,7 @@ func (a *ContainerAPI) openedWarnings(req container.CreateRequest) []string {
 	if what == "" || a.FacesInternet == nil || !a.FacesInternet() {
 		return nil
 	}
-	return []string{fmt.Sprintf("the container opens %s to anyone who reaches this node, unless a firewall blocks that (see skep status). To keep it private, %s", what, advice)}
+	return []string{fmt.Sprintf("the container opens %s to anyone who reaches this node, unless a firewall blocks that (see 'skep status'). To keep it private, %s", what, advice)}
 }
 
 func describeOpened(req container.CreateRequest) (what, advice string) {
@@ -30,7 +30,7 @@ func describeOpened(req container.CreateRequest) (what, advice string) {
 	case h.NetworkMode == "none", h.NetworkMode == "host" && isTool:
 		return "", ""
 	case h.NetworkMode == "host":
-		return "each port that it listens on", "let it listen on 127.0.0.1, or take it off the network host"
+		return "each port that it listens on", "make it listen on 127.0.0.1, or do not use the host network"
 	case h.PublishAllPorts:
 		return "each port that it exposes", "replace -P with -p 127.0.0.1::PORT"
 	}
@@ -42,7 +42,7 @@ func describeOpened(req container.CreateRequest) (what, advice string) {
 			}
 			name := fmt.Sprintf("port %s/%s", b.HostPort, inner.Proto())
 			if b.HostPort == "" || b.HostPort == "0" {
-				name = "a free port for " + inner.String()
+				name = "a random port for " + inner.String()
 			}
 			private[name] = fmt.Sprintf("127.0.0.1:%s:%s", b.HostPort, strings.TrimSuffix(inner.String(), "/tcp"))
 		}

@@ -50,7 +50,7 @@ func refusePrivileged(r *http.Request) error {
 func (a *ContainerAPI) allowExec(ctx context.Context, s *store.Snapshot, t *object.Task) error {
 	revision := s.Revision(t.ServiceID, t.SpecVersion)
 	if revision == nil {
-		return errkind.Errorf(errdefs.ErrPermissionDenied, "access denied: the swarm no longer knows what task %s runs", t.ID)
+		return errkind.Errorf(errdefs.ErrPermissionDenied, "access denied: cannot check whether task %s has access to the host, because its version of the service spec is no longer stored", t.ID)
 	}
 	spec := swarm.ServiceSpec{Annotations: revision.Service, TaskTemplate: revision.Spec}
 	if err := a.Guard.AllowService(ctx, s, spec); err != nil {

@@ -34,11 +34,11 @@ func (a *ContainerAPI) twinWarnings(ctx context.Context, h *container.HostConfig
 	defer cancel()
 	elsewhere, err := a.VolumesElsewhere(ctx, local)
 	if err != nil && len(missing) > 0 { // containers must start without managers, too
-		return []string{fmt.Sprintf("the container gets a new, empty volume for %s, and no manager answers whether a service has that data on another node",
+		return []string{fmt.Sprintf("the container gets a new, empty volume for %s. No manager responded, so it is unknown whether a service has that volume's data on another node",
 			strings.Join(missing, ", "))}
 	}
 	for _, name := range elsewhere {
-		warnings = append(warnings, fmt.Sprintf("the data of volume %s is on another node, and the container gets a separate volume of that name, "+
+		warnings = append(warnings, fmt.Sprintf("the data of volume %s is on another node, so the container gets a separate local volume with the same name, "+
 			"which stays here until you remove it: to reach the data, run the container on the node of the service's task", name))
 	}
 	return warnings

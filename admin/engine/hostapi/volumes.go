@@ -106,7 +106,7 @@ func (a *VolumeAPI) freeOfServices(ctx context.Context, volumes []volume.Volume)
 			free[v.Name] = true
 		} else {
 			err = errkind.Errorf(errdefs.ErrUnavailable,
-				`cannot tell which volumes services need, so none was removed; "docker volume rm" removes one by its name: %v`, namedErr)
+				"cannot tell which volumes services need, so none was removed (remove a volume by name with 'docker volume rm'): %v", namedErr)
 		}
 	}
 	for _, name := range named {

@@ -7,14 +7,14 @@
 // The file filters.go reads the filters parameter of the Engine API's lists.
 //
 // It reads both encodings that clients send, {"key":{"value":true}} and
-// {"key":["value"]}. Each list checks which keys it has.
+// {"key":["value"]}. Each list route checks that it supports the keys.
 //
-// The part in jsonbody*.go reads the JSON of a request, within the limits that hold for every kind of
+// The files jsonbody*.go read the JSON of a request, and enforce the size limits that apply to every kind of
 // object.
 //
-// A few bytes of JSON can stand for a large struct. So the text is first scanned along the type that
-// it is for, which builds no values, and decoded only if it is within the limits.
+// A few bytes of JSON can decode to a large struct, so a small request could use a lot of memory. The text
+// is therefore first scanned against its Go type, without building values, and decoded only if it is within the limits.
 //
-// Keys that the type does not have are ignored, because newer clients send them. A key that comes
-// twice is refused, also in upper and lower case: another parser might read the other value.
+// Keys that the type does not have are ignored, because newer clients send them. A duplicate key
+// is rejected, even if the two differ in case: another parser might read the other value.
 package httpapi

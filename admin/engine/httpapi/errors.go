@@ -60,7 +60,7 @@ func (rt *Router) fail(w *tracked, r *http.Request, err error) {
 	}
 	if w.begun {
 		if !gone && !errors.Is(err, context.Canceled) {
-			rt.Logger.DebugContext(r.Context(), "broke off reply", "pattern", r.Pattern, "err", err)
+			rt.Logger.DebugContext(r.Context(), "aborted a response that had already started", "pattern", r.Pattern, "err", err)
 			// The client must notice that the reply is incomplete.
 			panic(http.ErrAbortHandler)
 		}

@@ -61,14 +61,14 @@ func Hijack(w http.ResponseWriter, r *http.Request, mediaType string) (*Hijacked
 func TakeConn(w http.ResponseWriter) (net.Conn, *bufio.Reader, error) {
 	conn, rw, err := http.NewResponseController(w).Hijack()
 	if err != nil {
-		return nil, nil, Invalid("the connection cannot become a stream (HTTP/1.1 can): %v", err)
+		return nil, nil, Invalid("cannot upgrade the connection to a stream, which requires HTTP/1.1: %v", err)
 	}
 	// The server's buffer comes first. Reading on through the server's reader would
 	// cancel the request's context at the client's half-close.
 	ahead, err := rw.Peek(rw.Reader.Buffered())
 	if err != nil {
 		conn.Close()
-		return nil, nil, fmt.Errorf("read what came with the request: %w", err)
+		return nil, nil, fmt.Errorf("read buffered request data: %w", err)
 	}
 	return conn, bufio.NewReader(io.MultiReader(bytes.NewReader(ahead), conn)), nil
 }

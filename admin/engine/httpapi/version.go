@@ -81,7 +81,7 @@ func parseVersion(version string) (minor int, refusal string) {
 	m, errMinor := strconv.Atoi(rest)
 	switch {
 	case !ok || err != nil || errMinor != nil:
-		return 0, fmt.Sprintf("client version %s is not a version", version)
+		return 0, fmt.Sprintf("client version %s is not a valid API version", version)
 	case n < 1 || n == 1 && m < MinVersion:
 		return 0, fmt.Sprintf("client version %s is too old. Minimum supported API version is %s, please upgrade your client to a newer version", version, VersionString(MinVersion))
 	case n > 1 || m > MaxVersion:

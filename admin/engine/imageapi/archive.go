@@ -37,7 +37,7 @@ func (a *API) imageLoad(w http.ResponseWriter, r *http.Request) error {
 func (a *API) imageSave(w http.ResponseWriter, r *http.Request) error {
 	names := r.URL.Query()["names"]
 	if len(names) == 0 {
-		return httpapi.Invalid("no images to save: names is missing")
+		return httpapi.Invalid("no images to save: the parameter names is missing")
 	}
 	return a.save(w, r, names)
 }

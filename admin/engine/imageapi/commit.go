@@ -51,7 +51,7 @@ func (a *API) imageImport(w http.ResponseWriter, r *http.Request) error {
 	}
 	admin.NameObject(r.Context(), req.Tag)
 	if from.String() != "-" {
-		if err = hostaccess.AllowHost(r.Context(), "a download by the node"); err != nil {
+		if err = hostaccess.AllowHost(r.Context(), "importing from a URL, which the node would download,"); err != nil {
 			return err
 		}
 		req.URL = from.String()

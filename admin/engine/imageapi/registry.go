@@ -72,7 +72,7 @@ func (a *API) remoteTags(ctx context.Context, repo reference.Named, auth *regist
 	for _, tag := range tags {
 		ref, err := reference.WithTag(repo, tag)
 		if err != nil {
-			return nil, httpapi.Invalid("the registry lists the tag %q: %v", tag, err)
+			return nil, httpapi.Invalid("the registry lists the invalid tag %q: %v", tag, err)
 		}
 		refs = append(refs, ref.String())
 	}
@@ -132,7 +132,7 @@ func (a *API) imageSearch(w http.ResponseWriter, r *http.Request) error {
 	case limit < 0 || limit > searchMax:
 		return httpapi.Invalid("limit %d is outside the range of [1, %d]", limit, searchMax)
 	case httpapi.Param(r, "term") == "":
-		return httpapi.Invalid("nothing to search for: term is missing")
+		return httpapi.Invalid("nothing to search for: the parameter term is missing")
 	}
 	unwanted, err := searchFilter(r)
 	if err != nil {

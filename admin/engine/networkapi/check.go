@@ -56,7 +56,7 @@ func (a *API) networkCheck(w http.ResponseWriter, r *http.Request) error {
 	defer cancel()
 	ref := r.PathValue("id")
 	if ref == object.TunnelCheck && !a.Networks.Health(ctx).WireGuard {
-		return httpapi.Invalid("this node does not use WireGuard, so name the network to check, as in: skep network check ingress")
+		return httpapi.Invalid("this node does not use WireGuard, so specify the network to check, for example 'skep network check ingress'")
 	}
 	if _, err := a.Swarm.Replica(); err != nil {
 		own, err := a.Networks.Check(ctx, ref)
@@ -73,7 +73,7 @@ func (a *API) networkCheck(w http.ResponseWriter, r *http.Request) error {
 	case err != nil:
 		return err
 	case n.swarm == nil:
-		return httpapi.Invalid("network %s is not the swarm's: there is nothing to check between nodes", n.Name)
+		return httpapi.Invalid("network %s is not a swarm network: there is nothing to check between nodes", n.Name)
 	}
 	report := object.NetworkCheck{ID: n.ID, Name: n.Name, Nodes: a.checkOnNodes(ctx, nodesOn(s, n.swarm), n.ID)}
 	complete(s, &report)

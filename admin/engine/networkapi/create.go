@@ -50,7 +50,7 @@ func (a *API) networkCreate(w http.ResponseWriter, r *http.Request) error {
 
 func (a *API) createOverlay(ctx context.Context, req network.CreateRequest) (string, error) {
 	if req.ConfigOnly || req.ConfigFrom != nil && req.ConfigFrom.Network != "" {
-		return "", httpapi.Invalid("configuration networks are for the drivers bridge, macvlan and ipvlan")
+		return "", httpapi.Invalid("config-only networks are supported only for the drivers bridge, macvlan and ipvlan")
 	}
 	n, err := NewOverlay(req)
 	if err != nil {
@@ -88,7 +88,7 @@ func (a *API) addNetwork(ctx context.Context, n *object.Network) error {
 // NewOverlay returns the network that a client requests.
 func NewOverlay(req network.CreateRequest) (*object.Network, error) {
 	if req.Scope != "" && req.Scope != "swarm" {
-		return nil, httpapi.Invalid("overlay networks are of scope swarm")
+		return nil, httpapi.Invalid("overlay networks must have the scope swarm")
 	}
 	if req.EnableIPv4 != nil && !*req.EnableIPv4 {
 		return nil, httpapi.Invalid("IPv4 cannot be disabled in a Swarm scoped network")

@@ -39,8 +39,8 @@ func (p *API) createContainer(w http.ResponseWriter, r *http.Request) error {
 	}
 	admin.NameObject(ctx, created.ID)
 	if s.reschedule {
-		created.Warnings = append(created.Warnings, "on another node, the container starts without its files and local volumes, "+
-			"and two copies run if its node is only cut off: for data, use a service")
+		created.Warnings = append(created.Warnings, "if the container is rescheduled to another node, it starts without its files and local volumes, "+
+			"and two copies run if its old node is only disconnected: use a service for containers that store data")
 		err = p.addRecord(ctx, &Record{
 			ID: s.Labels[IDLabel], Name: s.Name, Platform: s.platform, Request: s.Body, Minor: httpapi.Minor(r),
 			Role: admin.Caller(ctx).Role.String(), Current: object.Instance{Node: n.ID, Container: created.ID},

@@ -31,7 +31,7 @@ type expression struct {
 func parseExpression(text string) (e expression, err error) {
 	m := regexp.MustCompile(`^\s*([\w./-]+)\s*(==|!=)\s*(~?)([^~=\s].*?)\s*$`).FindStringSubmatch(text)
 	if m == nil {
-		return e, invalid("want KEY==VALUE or KEY!=VALUE, with ~ before VALUE for a preference")
+		return e, invalid("expected KEY==VALUE or KEY!=VALUE; put ~ before VALUE to make it a preference")
 	}
 	e = expression{key: m[1], operator: m[2], soft: m[3] != "", value: m[4]}
 	expr := "(?i)^" + strings.ReplaceAll(regexp.QuoteMeta(e.value), `\*`, ".*") + "$"
@@ -90,7 +90,7 @@ func (s *Spec) addAffinity(text string) error {
 
 // Exclude leaves out a node that has refused the container.
 func (s *Spec) Exclude(n *object.Node) {
-	s.Filters = append(s.Filters, Filter{Text: "an earlier attempt", Match: func(h Host) bool { return h.Node != n }})
+	s.Filters = append(s.Filters, Filter{Text: "the rule to skip nodes that refused the container", Match: func(h Host) bool { return h.Node != n }})
 }
 
 // affinityValues returns the names of a node's images or containers, or the values that its

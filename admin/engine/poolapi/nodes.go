@@ -90,7 +90,7 @@ func (p *API) open(ctx context.Context, n *object.Node, q request) (io.ReadClose
 	r.Header.Set("X-Registry-Auth", q.auth)
 	body, err := p.cfg.Nodes.SendToPool(r, n)
 	if errdefs.IsNotFound(err) && err.Error() == "page not found" {
-		err = errkind.Errorf(errdefs.ErrUnavailable, "node %s is not available: its version has no pool", nameOf(n))
+		err = errkind.Errorf(errdefs.ErrUnavailable, "node %s is not available: its version of Skep does not support the pool", nameOf(n))
 	}
 	return body, err
 }
@@ -99,7 +99,7 @@ func (p *API) open(ctx context.Context, n *object.Node, q request) (io.ReadClose
 func (p *API) call(ctx context.Context, n *object.Node, q request, reply any) error {
 	if q.method == http.MethodGet {
 		var cancel context.CancelFunc
-		late := errkind.Errorf(errdefs.ErrUnavailable, "node %s is not available: it does not answer", nameOf(n))
+		late := errkind.Errorf(errdefs.ErrUnavailable, "node %s is not available: it does not respond", nameOf(n))
 		ctx, cancel = context.WithTimeoutCause(ctx, readTimeout, late)
 		defer cancel()
 	}

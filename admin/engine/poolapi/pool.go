@@ -1,4 +1,4 @@
-// Package poolapi shows the nodes of a swarm as one Docker host.
+// Package poolapi presents the nodes of a swarm as a single Docker host, called the pool, as the classic Docker Swarm did.
 //
 //	client ─► manager: role, audit, which node? ─► node: role, audit, the API's own handler
 //
@@ -7,13 +7,13 @@
 // to the host, the trust policy, admin.local_exec_only. A manager reaches its own node the
 // same way as the others.
 //
-// Containers of the pool are standalone containers, and their nodes have the truth about them.
+// Containers of the pool are standalone containers, and each node is the source of truth for its own.
 // A request asks the nodes for their inventories; nothing runs until the pool is used.
 // Only a container that is to be rescheduled has a record in the swarm's store.
 //
 // The choice of a node is left to a [Placer].
 //
-// A node is believed about itself only: a name or an ID that two nodes claim is an error.
+// A node is trusted only for information about itself: if two nodes claim the same name or ID, the request fails.
 package poolapi
 
 import (

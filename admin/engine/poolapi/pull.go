@@ -112,7 +112,7 @@ func (p *API) refreshImage(ctx context.Context, n *object.Node, s *Spec) {
 	}
 	p.cfg.Logger.WarnContext(ctx, "a rescheduled container may get an old image", "container", s.Name, "image", s.Image, "err", err)
 	if p.cfg.OldImage != nil {
-		p.cfg.OldImage(s.Image, fmt.Errorf("the rescheduled container %s may run an older one: %w", s.Name, err))
+		p.cfg.OldImage(s.Image, fmt.Errorf("the rescheduled container %s may run an older image: %w", s.Name, err))
 	}
 }
 

@@ -63,7 +63,7 @@ func (rec *Record) Observe(inv Inventory) {
 
 func (p *API) addRecord(ctx context.Context, rec *Record) error {
 	if len(rec.Request) > maxRecord {
-		return invalid("its settings are larger than %d bytes", maxRecord)
+		return invalid("the container's settings are larger than %d bytes", maxRecord)
 	}
 	s, err := p.cfg.Swarm.Store(ctx)
 	if err != nil {

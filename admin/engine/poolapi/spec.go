@@ -67,7 +67,7 @@ func ParseSpec(body []byte, id, name, platform string) (*Spec, error) {
 func (s *Spec) take(prefix, label string, add func(string) error) error {
 	var list []string
 	if text, ok := s.Labels[label]; ok && json.Unmarshal([]byte(text), &list) != nil {
-		return invalid(`invalid label %s=%s: want a list in JSON, such as ["a==b"]`, label, text)
+		return invalid(`invalid label %s=%s: expected a JSON list, such as ["a==b"]`, label, text)
 	}
 	s.Env = slices.DeleteFunc(s.Env, func(v string) bool {
 		entry, ok := strings.CutPrefix(v, prefix)

@@ -206,7 +206,7 @@ func newTransport(connect func(context.Context, string) (net.Conn, error)) *http
 }
 
 // ErrNoAnswer is the reason for a node that did not reply in time.
-var ErrNoAnswer = errors.New("it does not answer")
+var ErrNoAnswer = errors.New("it does not respond")
 
 func reach(ctx context.Context, connect func(context.Context, string) (net.Conn, error), node string) (net.Conn, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, ConnectTimeout, ErrNoAnswer)

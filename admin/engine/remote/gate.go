@@ -77,7 +77,7 @@ func (g *Gate) admit(r *http.Request, pattern string) error {
 		return err
 	}
 	if g.LocalExecOnly && entersContainer(pattern) {
-		return errkind.Errorf(errdefs.ErrPermissionDenied, "the node of container %s allows no exec, attach and cp from other nodes (admin.local_exec_only)", ref)
+		return errkind.Errorf(errdefs.ErrPermissionDenied, "the node of container %s does not allow exec, attach or cp from other nodes (admin.local_exec_only)", ref)
 	}
 	return nil
 }

@@ -75,7 +75,7 @@ func (g *Gate) unlessEntering(next http.Handler) http.Handler {
 		}
 		// Unread input would reset the connection.
 		_, _ = io.Copy(io.Discard, io.LimitReader(r.Body, httpapi.MaxJSON))
-		return errkind.Errorf(errdefs.ErrPermissionDenied, "the container's node allows no %s through the pool (admin.local_exec_only)", what)
+		return errkind.Errorf(errdefs.ErrPermissionDenied, "the container's node does not allow %s through the pool (admin.local_exec_only)", what)
 	})
 }
 

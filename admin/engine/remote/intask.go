@@ -33,7 +33,7 @@ func (l *Locator) InTask(pattern string, h httpapi.Handler, allow func(context.C
 		ctx := r.Context()
 		s, err := l.Swarm.Replica()
 		if err != nil {
-			return errkind.Errorf(errdefs.ErrPermissionDenied, "access denied: only a manager can check your right to exec, so connect to one")
+			return errkind.Errorf(errdefs.ErrPermissionDenied, "access denied: only a manager can check your permission to exec, so connect to a manager")
 		}
 		location, id, err := locate(ctx, r.PathValue("id"))
 		if err != nil {
@@ -45,7 +45,7 @@ func (l *Locator) InTask(pattern string, h httpapi.Handler, allow func(context.C
 		}
 		task := taskOn(s, node, id)
 		if task == nil {
-			return errkind.Errorf(errdefs.ErrPermissionDenied, "access denied: you may exec only in the containers of services, and %.100s is none", id)
+			return errkind.Errorf(errdefs.ErrPermissionDenied, "access denied: you may exec only in the containers of services, and %.100s does not belong to a service", id)
 		}
 		if err = allow(ctx, s, task); err != nil {
 			return err
@@ -96,7 +96,7 @@ func (l *Locator) pinExec(ctx context.Context, name string) (containerLocation, 
 		err = notAvailable(location.node, err)
 	}
 	if c := e.ProcessConfig; err == nil && c != nil && c.Privileged != nil && *c.Privileged {
-		err = errkind.Errorf(errdefs.ErrPermissionDenied, "access denied: a privileged process gives access to the host and is for admin")
+		err = errkind.Errorf(errdefs.ErrPermissionDenied, "access denied: a privileged process gives access to the host and requires the admin role")
 	}
 	return location, e.ContainerID, err
 }

@@ -124,7 +124,7 @@ func (l *Locator) findContainer(ctx context.Context, ref string, wide bool) (con
 	}
 	if byName && t.Status.State != swarm.TaskStateRunning && t.NodeID == l.Swarm.Info(ctx).NodeID {
 		if _, err := l.Containers.Inspect(ctx, name, false); errdefs.IsNotFound(err) {
-			return here, errkind.Errorf(errdefs.ErrNotFound, "No such container: %s has no running task, and the container of its last one is gone; see docker service ps", ref)
+			return here, errkind.Errorf(errdefs.ErrNotFound, "No such container: %s has no running task, and the container of its last task has been removed; see 'docker service ps'", ref)
 		}
 	}
 	if t.NodeID == "" {

@@ -69,7 +69,7 @@ func bestTask(s *store.Snapshot, service *object.Service, slot string) (best *ob
 		}
 	}
 	if best == nil {
-		return nil, errkind.Errorf(errdefs.ErrNotFound, "No such container: %s has no task with a container; see docker service ps %s",
+		return nil, errkind.Errorf(errdefs.ErrNotFound, "No such container: %s has no task with a container; see 'docker service ps %s'",
 			strings.TrimSuffix(service.Spec.Name+"."+slot, "."), service.Spec.Name)
 	}
 	return best, nil

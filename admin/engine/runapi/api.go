@@ -1,9 +1,10 @@
-// Package runapi serves "skep stack run": one command in a container like those of a service.
+// Package runapi serves "skep stack run": it runs a one-off command in a new container that is configured like a
+// service's containers.
 //
 // The command gets a job of its own, called a run, so that the service does not change and the
-// container is placed, connected and given its secrets like any task. One request does all: it
-// creates the run, carries the streams, and removes the run when the command or the client has
-// gone. While it lasts, the manager renews a lease on the run. If the manager fails, the lease ends, and the leader
+// container is placed, connected and given its secrets like any task. A single request
+// creates the run, carries its input and output, and removes it when the command exits or the client
+// disconnects. Meanwhile the manager renews a lease on the run. If the manager fails, the lease expires, and the leader
 // removes the run: see [labelspec.RunLease].
 package runapi
 
@@ -64,7 +65,7 @@ func (a *API) run(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	if r.Header.Get("Upgrade") == "" {
-		return httpapi.Invalid("the connection becomes a stream: send the headers Connection: Upgrade and Upgrade: tcp")
+		return httpapi.Invalid("this route upgrades the connection to a stream: send the headers Connection: Upgrade and Upgrade: tcp")
 	}
 	id, notes, err := a.create(ctx, r.PathValue("name"), r.PathValue("service"), req)
 	if err != nil {
@@ -157,7 +158,7 @@ func (a *API) renew(ctx context.Context, id string) error {
 		if err == nil {
 			renewed = time.Now()
 		} else if time.Since(renewed) > labelspec.RunLease {
-			return fmt.Errorf("this manager has lost its swarm, which stops the command: %w", err)
+			return fmt.Errorf("the command was stopped, because this manager lost contact with the swarm: %w", err)
 		}
 	}
 	return nil
@@ -179,7 +180,7 @@ func (a *API) remove(ctx context.Context, id string) {
 			return
 		}
 		if pace.Pause(ctx, time.Second) != nil {
-			a.State.Logger.WarnContext(ctx, "left the removal of a run to the leader", "service", id, "err", err)
+			a.State.Logger.WarnContext(ctx, "cannot remove the job of a 'skep stack run' command; the leader will remove it", "service", id, "err", err)
 			return
 		}
 	}

@@ -57,7 +57,7 @@ func (s *session) attachHere(ctx context.Context, name string) (int, error) {
 		case !hasStarted(c):
 			continue // the start has failed; the task either tries again or fails, which awaitFailure notices
 		case c.State.Running:
-			return 0, errors.New("the container's output has broken off, so the command is stopped")
+			return 0, errors.New("the container's output stream was interrupted, so the command is stopped")
 		case c.State.OOMKilled:
 			s.note("The container has run out of memory.")
 		}
@@ -90,7 +90,7 @@ func (s *session) attachThere(ctx context.Context, t runTask) (int, error) {
 		kind, data, receiveErr := node.Receive()
 		switch {
 		case receiveErr != nil:
-			return 0, fmt.Errorf("the connection to node %s broke off, so the command is stopped: %w", t.node, receiveErr)
+			return 0, fmt.Errorf("the connection to node %s was lost, so the command is stopped: %w", t.node, receiveErr)
 		case kind == api.RunEnd:
 			return api.ExitCodeOf(data)
 		case kind != api.RunPing:

@@ -161,7 +161,7 @@ func constraintsFor(s *store.Snapshot, svc *object.Service, writes bool) (constr
 	dataNodeID := dataNode(s, svc)
 	if dataNodeID == "" && writes && s.Nodes.Len() > 1 && hasLocalData(s, svc) {
 		return nil, errkind.Errorf(errdefs.ErrFailedPrecondition,
-			"service %s has not run on any node, so it would not find what the command writes to a node's disk: start it first, or leave --write out", svc.Spec.Name)
+			"service %s has not run on any node yet, so the command might write its data on the wrong node: start the service first, or omit --write", svc.Spec.Name)
 	}
 	for n := range s.Nodes.All() {
 		if object.FormatOf(&n.Description) >= api.RunLevel {
@@ -169,7 +169,7 @@ func constraintsFor(s *store.Snapshot, svc *object.Service, writes bool) (constr
 		}
 		// Any manager may be the leader that has to remove the run.
 		if n.ID == dataNodeID || n.Spec.Role == swarm.NodeRoleManager {
-			return nil, errkind.Errorf(errdefs.ErrFailedPrecondition, "node %s runs a version without skep stack run: update Skep on it", volumes.NodeName(s, n.ID))
+			return nil, errkind.Errorf(errdefs.ErrFailedPrecondition, "node %s runs a version of Skep that does not support 'skep stack run': update the node", volumes.NodeName(s, n.ID))
 		}
 		constraints = append(constraints, "node.id!="+n.ID)
 	}

@@ -125,8 +125,8 @@ func TestPlan_RunsWhereTheDataIs(t *testing.T) {
 		{name: "where it last ran", levels: current, on: "w1", state: swarm.TaskStateShutdown, write: true, want: "node.id==w1"},
 		{name: "writes would be lost", levels: current, write: true, want: "has not run on any node"},
 		{name: "not on an older worker", levels: oldWorker, want: "node.id!=w1"},
-		{name: "the data is on an older worker", levels: oldWorker, on: "w1", state: swarm.TaskStateRunning, want: "node w1 runs a version without"},
-		{name: "an older manager", levels: map[string]string{"m1": "5", "m2": "4"}, want: "node m2 runs a version without"},
+		{name: "the data is on an older worker", levels: oldWorker, on: "w1", state: swarm.TaskStateRunning, want: "node w1 runs a version of Skep that does not support"},
+		{name: "an older manager", levels: map[string]string{"m1": "5", "m2": "4"}, want: "node m2 runs a version of Skep that does not support"},
 	} {
 		s, svc := world(t, tt.levels, tt.on, tt.state)
 		spec, _, err := plan(s, svc, api.RunRequest{Write: tt.write})

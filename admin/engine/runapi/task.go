@@ -88,7 +88,7 @@ func (s *session) awaitFailure(ctx context.Context, own runTask) error {
 	return s.follow(ctx, &own, func(_ *store.Snapshot, t *object.Task) (bool, error) {
 		endedItself := t.Status.State == swarm.TaskStateComplete || t.Status.State == swarm.TaskStateFailed || t.Status.State == swarm.TaskStateRejected
 		if !endedItself && object.Ended(t.DesiredState) {
-			return true, fmt.Errorf("the swarm has stopped the command: node %s is down or drained, or a volume moves", own.node)
+			return true, fmt.Errorf("the swarm has stopped the command: node %s is down or drained, or one of the service's volumes has started to move", own.node)
 		}
 		if !endedItself {
 			return false, nil
@@ -100,7 +100,7 @@ func (s *session) awaitFailure(ctx context.Context, own runTask) error {
 		// started, and then the stream would never end. Only the container's state tells which.
 		c, err := s.api.inspect(ctx, own)
 		if err != nil {
-			return true, fmt.Errorf("the task has failed (%s), and node %s does not say more: %w", t.Status.Err, own.node, err)
+			return true, fmt.Errorf("the task has failed (%s), and node %s cannot provide details: %w", t.Status.Err, own.node, err)
 		}
 		if !hasStarted(c) {
 			return true, notStarted(t)

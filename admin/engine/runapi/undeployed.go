@@ -36,7 +36,7 @@ func (a *API) find(ctx context.Context, s *store.Snapshot, stack, name string, r
 	}
 	for _, use := range volumes.UsesIn(s, svc, 1) {
 		if use.Volume == nil {
-			return nil, nil, errkind.Errorf(errdefs.ErrFailedPrecondition, "volume %s does not exist: create it with skep volume create --driver skep", use.Name)
+			return nil, nil, errkind.Errorf(errdefs.ErrFailedPrecondition, "volume %s does not exist: create it with 'skep volume create --driver skep'", use.Name)
 		}
 	}
 	withholdEdits(s, svc)

@@ -2,6 +2,6 @@
 // trust in images ([API]), the machine and its operating system ([MachineAPI]), and problems and
 // the dashboard's overview ([MonitorAPI]).
 //
-// The part in http*.go serves /skep/http: the settings of the HTTP proxy, and its routes with their
+// The files http*.go serve /skep/http: the settings of the HTTP proxy, and its routes with their
 // certificates and requests.
 package skepapi

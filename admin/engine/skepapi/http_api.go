@@ -198,7 +198,7 @@ func (a *HTTPAPI) root(w http.ResponseWriter, r *http.Request) error {
 	}
 	p, ok := s.Proxies.Get(object.ProxyID)
 	if !ok || len(p.Authority.Cert) == 0 {
-		return errkind.Errorf(errdefs.ErrNotFound, "the swarm has no authority for sites yet: the leader makes it after skep http enable")
+		return errkind.Errorf(errdefs.ErrNotFound, "the swarm has no internal CA for sites yet: the leader creates it after you run 'skep http enable'")
 	}
 	return api.Reply(w, api.HTTPRoot{Certificate: string(p.Authority.Cert)})
 }

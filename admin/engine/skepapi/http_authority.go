@@ -41,8 +41,8 @@ func changeAuthority(s *store.Snapshot, p *object.Proxy, c api.HTTPChange) error
 	if old, ok := s.Proxies.Get(object.ProxyID); ok && old.Directory != p.Directory {
 		p.External = nil // the binding belongs to the former authority
 		if hosts := httproute.Replaced(s, p.Directory, time.Now()); len(hosts) > 0 && !c.Replace {
-			return errkind.Errorf(errdefs.ErrConflict, "the valid certificates of %s would be replaced at once with those of %s, "+
-				"which browsers refuse if that is a staging or private authority: %s", some(hosts), p.Directory, api.HTTPUnconfirmed)
+			return errkind.Errorf(errdefs.ErrConflict, "the valid certificates of %s would be replaced immediately with certificates from %s, "+
+				"which browsers reject if that is a staging or private CA: %s", some(hosts), p.Directory, api.HTTPUnconfirmed)
 		}
 	}
 	if c.Binding == nil {
@@ -70,11 +70,11 @@ func parseBinding(b api.ACMEBinding) (*object.ExternalAccount, error) {
 		return nil, nil
 	}
 	if b.KeyID == "" || len(b.KeyID) > maxText {
-		return nil, errors.New("eab-kid: want the ID of the key that the authority gave you")
+		return nil, errors.New("eab-kid: expected the key ID that the CA gave you")
 	}
 	mac, err := base64.RawURLEncoding.DecodeString(strings.NewReplacer("+", "-", "/", "_", "=", "").Replace(strings.TrimSpace(b.HMAC)))
 	if err != nil || len(mac) == 0 || len(mac) > maxText {
-		return nil, errors.New("eab-hmac-file: want a file with nothing but the HMAC key, in base64")
+		return nil, errors.New("eab-hmac-file: the file must contain only the HMAC key, in base64")
 	}
 	return &object.ExternalAccount{KeyID: b.KeyID, MAC: mac}, nil
 }
@@ -114,9 +114,9 @@ func (a *HTTPAPI) bind(ctx context.Context, c api.HTTPChange) (*object.ACMEAccou
 	}
 	account, err := register(ctx, p)
 	if problem, ok := errors.AsType[acme.Problem](err); ok {
-		return nil, httpapi.Invalid("the authority %s refuses an account with this key: %.400s", p.Directory, problem.Detail)
+		return nil, httpapi.Invalid("the CA %s refused to create an account with this key: %.400s", p.Directory, problem.Detail)
 	} else if err != nil {
-		return nil, httpapi.Invalid("make an account with the authority %s: %.400v", p.Directory, err)
+		return nil, httpapi.Invalid("cannot create an account with the CA %s: %.400v", p.Directory, err)
 	}
 	return account, nil
 }

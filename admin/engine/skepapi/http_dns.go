@@ -99,9 +99,9 @@ func replaceProvider(s *store.Snapshot, tx *store.Tx, zone string, next *object.
 	p.DNS = slices.DeleteFunc(p.DNS, func(d object.DNSProvider) bool { return d.Zone == zone })
 	switch {
 	case next == nil && len(p.DNS) == len(old.DNS):
-		return errkind.Errorf(errdefs.ErrNotFound, "that zone has no DNS provider: skep http dns ls shows those that have")
+		return errkind.Errorf(errdefs.ErrNotFound, "that zone has no DNS provider: list the zones that have one with 'skep http dns ls'")
 	case next != nil && len(p.DNS) >= maxProviders:
-		return httpapi.Invalid("a swarm has at most %d DNS providers: let one answer for more domains with --for", maxProviders)
+		return httpapi.Invalid("a swarm can have at most %d DNS providers: use --for to add domains to an existing provider", maxProviders)
 	case next != nil:
 		p.DNS = append(p.DNS, *next)
 		slices.SortFunc(p.DNS, func(a, b object.DNSProvider) int { return cmp.Compare(a.Zone, b.Zone) })
@@ -111,7 +111,7 @@ func replaceProvider(s *store.Snapshot, tx *store.Tx, zone string, next *object.
 	for _, n := range httproute.Wanted(s) {
 		needsProvider := n.Mode == httpspec.Auto && httpspec.Wildcard(n.Host)
 		if needsProvider && httproute.ByDNS(old, n.Host) && !httproute.ByDNS(p, n.Host) {
-			return errkind.Errorf(errdefs.ErrConflict, "the certificate of %s could no longer be renewed: "+
+			return errkind.Errorf(errdefs.ErrConflict, "the certificate of %s could no longer be renewed without this DNS provider: "+
 				"remove its route first, or set its label skep.http.tls to secret:NAME or internal", n.Host)
 		}
 	}
@@ -138,7 +138,7 @@ func (a *HTTPAPI) try(ctx context.Context, zone object.DNSProvider, timeout time
 	defer cancel()
 	awaitErr := a.DNS.Await(waiting, name, value, zone.Options[dns01.OptionNameServers])
 	if awaitErr != nil {
-		awaitErr = fmt.Errorf("%w; for a provider that takes more than %v, give a longer --timeout", awaitErr, timeout)
+		awaitErr = fmt.Errorf("%w; if the provider needs more than %v, specify a longer --timeout", awaitErr, timeout)
 	}
 	removing, stop := context.WithTimeout(context.WithoutCancel(ctx), removalTime)
 	defer stop()
@@ -208,7 +208,7 @@ func parseProvider(req api.NewDNSProvider) (p object.DNSProvider, err error) {
 		size += len(value)
 	}
 	if size > maxProvider {
-		return p, fmt.Errorf("credentials: with the options, the limit is %d KiB", maxProvider>>10)
+		return p, fmt.Errorf("credentials: the credentials and options together must not exceed %d KiB", maxProvider>>10)
 	}
 	if req.Credentials != "" {
 		p.Credentials = map[string]string{dns01.CredentialFile: req.Credentials}

@@ -50,7 +50,7 @@ func TestTry_WaitsAsLongAsItIsTold(t *testing.T) {
 		Options: map[string]string{dns01.OptionServer: api.URL, dns01.OptionNameServers: a.DNS.Servers[0]},
 	}
 	lag.Store(1 << 30)
-	if got := fmt.Sprint(a.try(t.Context(), zone, 50*time.Millisecond)); !strings.Contains(got, "more than 50ms, give a longer --timeout") {
+	if got := fmt.Sprint(a.try(t.Context(), zone, 50*time.Millisecond)); !strings.Contains(got, "more than 50ms, specify a longer --timeout") {
 		t.Errorf("got %s", got)
 	}
 	lag.Store(2)

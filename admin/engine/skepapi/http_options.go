@@ -74,7 +74,7 @@ func (v *httpViewer) lackedDelivery() (lacks []string) {
 	for _, served := range v.routes {
 		r := served.route
 		if r.Maintenance != "" {
-			lacks = append(lacks, fmt.Sprintf("it answers 403 in place of the page of %s of service %s", r.Label("maintenance"), served.service))
+			lacks = append(lacks, fmt.Sprintf("it responds with 403 instead of the page set by %s of service %s", r.Label("maintenance"), served.service))
 		}
 		if r.Rate > 0 {
 			lacks = append(lacks, fmt.Sprintf("it ignores %s of service %s", r.Label("rate-limit"), served.service))
@@ -90,7 +90,7 @@ func (v *httpViewer) lackedDelivery() (lacks []string) {
 func (v *httpViewer) lackedOptions() (lacks []string) {
 	for _, served := range v.routes {
 		if r := served.route; r.NeedsOptions() {
-			lacks = append(lacks, fmt.Sprintf("it answers 403 for %s of service %s", r.Hosts[0]+strings.TrimSuffix(r.Path, "/"), served.service))
+			lacks = append(lacks, fmt.Sprintf("it responds with 403 for %s of service %s", r.Hosts[0]+strings.TrimSuffix(r.Path, "/"), served.service))
 		} else if r.Sticky != "" {
 			lacks = append(lacks, fmt.Sprintf("it ignores %s of service %s", r.Label("sticky"), served.service))
 		}
@@ -100,7 +100,7 @@ func (v *httpViewer) lackedOptions() (lacks []string) {
 		lacks = slices.Insert(lacks, 0, "it refuses connections with the PROXY protocol")
 	}
 	if s.HealthPath != "" {
-		lacks = append(lacks, "it does not answer at "+s.HealthPath)
+		lacks = append(lacks, "it does not serve the health path "+s.HealthPath)
 	}
 	if s.LogSize > 0 {
 		lacks = append(lacks, "it keeps no access log on disk")
@@ -127,7 +127,7 @@ func (v *httpViewer) checkAuthorizer(service string, r *httpspec.Route) error {
 	}
 	if svc, err := v.State.Services.Find(service); err == nil {
 		if formerPath, lacks := httproute.LacksAuthorizer(v.State, svc, r); lacks {
-			return fmt.Errorf("label %s: the route of %s%s was removed, so nobody is admitted", r.Label("forward-auth"), r.AuthHost, formerPath)
+			return fmt.Errorf("label %s: the route of %s%s was removed, so all requests are denied", r.Label("forward-auth"), r.AuthHost, formerPath)
 		}
 	}
 	path, _, _ := strings.Cut(r.AuthTarget, "?")
@@ -140,7 +140,7 @@ func (v *httpViewer) checkAuthorizer(service string, r *httpspec.Route) error {
 	}
 	switch {
 	case best == nil:
-		return fmt.Errorf("label %s: no route of this swarm has %s%s", r.Label("forward-auth"), r.AuthHost, path)
+		return fmt.Errorf("label %s: no route of this swarm serves %s%s", r.Label("forward-auth"), r.AuthHost, path)
 	case best.Auth != "" || best.AuthHost != "":
 		return fmt.Errorf("label %s: the route of %s%s needs authentication itself", r.Label("forward-auth"), r.AuthHost, path)
 	}

@@ -28,7 +28,7 @@ const (
 	renewBatch = 64
 )
 
-var errDisabled = errkind.Errorf(errdefs.ErrFailedPrecondition, "the proxy is not enabled: run skep http enable --email ADDRESS")
+var errDisabled = errkind.Errorf(errdefs.ErrFailedPrecondition, "the proxy is not enabled: run 'skep http enable --email ADDRESS'")
 
 // renew marks the chosen certificates for renewal, and replies without waiting for the leader's attempts.
 func (a *HTTPAPI) renew(w http.ResponseWriter, r *http.Request) error {
@@ -72,7 +72,7 @@ func choose(status api.HTTPStatus, req api.Renewal) (chosen []api.HTTPCertificat
 	for _, name := range req.Names {
 		hosts := hostsOf(status, name)
 		if len(hosts) == 0 {
-			return nil, errkind.Errorf(errdefs.ErrNotFound, "%.100q is no host or service with a certificate: skep http ls shows them", name)
+			return nil, errkind.Errorf(errdefs.ErrNotFound, "%.100q is not a host or service that has a certificate: list them with 'skep http ls'", name)
 		}
 		for _, host := range hosts {
 			named[host] = true
@@ -110,7 +110,7 @@ func hostsOf(status api.HTTPStatus, name string) (hosts []string) {
 // ask marks a certificate for an attempt, or returns why there can be none now.
 func ask(s *store.Snapshot, tx *store.Tx, shown api.HTTPCertificate, now time.Time) (refused string) {
 	if strings.HasPrefix(shown.Source, string(httpspec.FromSecret)) {
-		return "its certificate is your own (" + shown.Source + "): replace it with skep secret update"
+		return "it uses a certificate that you provided (" + shown.Source + "): replace it with 'skep secret update'"
 	}
 	old, ok := s.Certificates.Get(shown.Source + "/" + shown.Host)
 	if !ok {
@@ -143,5 +143,5 @@ func beyondLimits(s *store.Snapshot, c *object.Certificate, now time.Time) strin
 	if limit.Until.Sub(now) <= shortHold {
 		return ""
 	}
-	return strings.TrimSuffix("the authority's limits allow no attempt before "+limit.Until.UTC().Format(time.RFC3339)+": "+limit.Cause, ": ")
+	return strings.TrimSuffix("the CA's rate limits allow no attempt before "+limit.Until.UTC().Format(time.RFC3339)+": "+limit.Cause, ": ")
 }

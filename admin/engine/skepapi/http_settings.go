@@ -96,7 +96,7 @@ func checkSwarm(s *store.Snapshot, p *object.Proxy, newConstraints bool) error {
 	for svc := range s.Services.All() {
 		if port := httproute.TakenPort(p, svc.Spec); port != 0 && !svc.PendingDelete {
 			return errkind.Errorf(errdefs.ErrConflict, "the proxy needs port %d, which service %s publishes: "+
-				"remove that service, or take the port from it with docker service update --publish-rm", port, svc.Spec.Name)
+				"remove that service, or unpublish the port with 'docker service update --publish-rm'", port, svc.Spec.Name)
 		}
 	}
 	constraints, err := object.ParseConstraints(p.Constraints)
@@ -129,7 +129,7 @@ func apply(p *object.Proxy, c api.HTTPChange) error {
 	if c.Constraints != nil {
 		p.Constraints = *c.Constraints
 		if len(p.Constraints) > maxConstraints || slices.ContainsFunc(p.Constraints, func(c string) bool { return len(c) > maxText }) {
-			errs[4] = fmt.Errorf("constraint: the limit is %d, of %d characters each", maxConstraints, maxText)
+			errs[4] = fmt.Errorf("constraint: at most %d constraints of up to %d characters each are allowed", maxConstraints, maxText)
 		}
 	}
 	if c.SelfCheck != nil {
@@ -144,7 +144,7 @@ func checkEmail(text string) error {
 	}
 	a, err := mail.ParseAddress(text)
 	if err != nil || a.Address != text || len(text) > maxText || !strings.Contains(text[strings.LastIndex(text, "@"):], ".") {
-		return fmt.Errorf("email: %.100q is not one address such as ops@example.com", text)
+		return fmt.Errorf("email: %.100q is not a single email address such as ops@example.com", text)
 	}
 	return nil
 }

@@ -136,7 +136,7 @@ func (v *httpViewer) certificate(svc *object.Service, r *httpspec.Route, host st
 		c.Source += ":" + r.Secret
 		pair, err := v.KeyPair(svc.Spec.Annotations, r)
 		if err == nil && pair.Leaf.VerifyHostname(host) != nil {
-			c.Error = "the one in secret " + r.Secret + " is for other names"
+			c.Error = "the certificate in secret " + r.Secret + " is not valid for this host name"
 		} else if leaf = pair.Leaf; err != nil {
 			c.Error = err.Error()
 		}

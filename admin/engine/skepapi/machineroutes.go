@@ -56,7 +56,7 @@ func (a *MachineAPI) machinePeerRoutes() (all []admin.Route) {
 		case r.Callers == api.ClientCallers:
 		case r.Callers == api.TrustedCallers && a.LocalExecOnly:
 			all = append(all, a.machineRoute(r, func(http.ResponseWriter, *http.Request) error {
-				return errkind.Errorf(errdefs.ErrPermissionDenied, "this node allows that only at its own address, not through a manager (admin.local_exec_only)")
+				return errkind.Errorf(errdefs.ErrPermissionDenied, "this node allows this request only over a direct connection, not through a manager (admin.local_exec_only)")
 			}))
 		default:
 			all = append(all, a.machineRoute(r, r.Handle))

@@ -80,7 +80,7 @@ func (a *MachineAPI) osManagerRoutes() []admin.Route {
 		a.Router.Read("GET /skep/os/logs", a.osLogs),
 		httpapi.Stream(a.Router.Write(admin.Admin, "POST /skep/os/update", func(w http.ResponseWriter, r *http.Request) error {
 			if a.LocalExecOnly && httpapi.Param(r, "key") != "" {
-				return errkind.Errorf(errdefs.ErrPermissionDenied, "this node takes no key for updates from other nodes (admin.local_exec_only): name it in its node file (os.update_key)")
+				return errkind.Errorf(errdefs.ErrPermissionDenied, "this node does not accept an update signing key from other nodes (admin.local_exec_only): set the key in its node file (os.update_key)")
 			}
 			return a.osUpdate(w, r)
 		})),
@@ -94,8 +94,8 @@ func (a *MachineAPI) osManagerRoutes() []admin.Route {
 // image.
 func (a *MachineAPI) system() (OS, error) {
 	if a.OS == nil {
-		return nil, errkind.Errorf(errdefs.ErrNotImplemented, "this machine has an operating system of its own: "+
-			"only the OS image of Skep is updated, restarted and reset by it")
+		return nil, errkind.Errorf(errdefs.ErrNotImplemented, "this machine does not run Skep's OS image: "+
+			"Skep can update, reboot and reset only machines that do")
 	}
 	return a.OS, nil
 }

@@ -125,13 +125,13 @@ func (a *MonitorAPI) portCaveats(open []api.Port, unlisted []string) (caveats []
 		unlisted = append(unlisted[:maxUnlisted], fmt.Sprintf("and %d more", len(unlisted)-maxUnlisted))
 	}
 	if len(unlisted) > 0 {
-		caveats = append(caveats, "nodes that are away or run an earlier version are not listed: "+strings.Join(unlisted, ", "))
+		caveats = append(caveats, "nodes that are unreachable or run an older version are not listed: "+strings.Join(unlisted, ", "))
 	}
 	if slices.ContainsFunc(open, func(p api.Port) bool { return p.Reach == api.ReachUnknown }) {
-		caveats = append(caveats, "a firewall has rules that Skep cannot judge: try those ports from outside")
+		caveats = append(caveats, "a firewall has rules that Skep cannot evaluate: test those ports from outside")
 	}
 	if slices.ContainsFunc(open, func(p api.Port) bool { return p.Private }) {
-		caveats = append(caveats, "a private address is open to the internet if NAT leads there, as in many clouds")
+		caveats = append(caveats, "a private address is open to the internet if NAT forwards traffic to it, as in many clouds")
 	}
 	return append(caveats, "Skep cannot see a provider's firewall or NAT")
 }

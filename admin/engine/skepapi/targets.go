@@ -73,13 +73,13 @@ func findTarget(s *store.Snapshot, name string) (*object.StateBackup, error) {
 	if b, ok := s.StateBackups.Get(name); ok {
 		return object.Copy(b), nil
 	}
-	return nil, errkind.Errorf(errdefs.ErrNotFound, "the swarm is not backed up to %s: see skep swarm backup ls", name)
+	return nil, errkind.Errorf(errdefs.ErrNotFound, "the swarm is not backed up to %s: see 'skep swarm backup ls'", name)
 }
 
 func (a *API) storedIn(ctx context.Context, s *store.Snapshot, name string) ([]backup.Stored, error) {
 	secret := volumes.SecretNamed(s, name)
 	if secret == nil {
-		return nil, errkind.Errorf(errdefs.ErrNotFound, "no secret %s describes the backup target: create it with docker secret create %[1]s FILE", name)
+		return nil, errkind.Errorf(errdefs.ErrNotFound, "secret %s, which should describe the backup target, does not exist: create it with 'docker secret create %[1]s FILE'", name)
 	}
 	list, err := a.Targets.List(ctx, secret.Spec.Data)
 	if err != nil {
@@ -197,7 +197,7 @@ func (a *API) askForBackup(w http.ResponseWriter, r *http.Request) error {
 			return rehearsing()
 		}
 		if b.Schedule == volumes.SwarmBackupOff {
-			return errkind.Errorf(errdefs.ErrConflict, "the swarm's backups to %s are off: run skep swarm backup enable %[1]s", b.ID)
+			return errkind.Errorf(errdefs.ErrConflict, "the swarm's backups to %s are disabled: run 'skep swarm backup enable %[1]s'", b.ID)
 		}
 		b.Status.Asked++
 		tx.Update(b)
@@ -206,5 +206,5 @@ func (a *API) askForBackup(w http.ResponseWriter, r *http.Request) error {
 }
 
 func rehearsing() error {
-	return errkind.Errorf(errdefs.ErrConflict, "this swarm is a rehearsal, and writes to no backup target")
+	return errkind.Errorf(errdefs.ErrConflict, "this swarm is a restore test (--rehearse), so it does not write to backup targets")
 }

@@ -29,7 +29,7 @@ func (a *API) trustRoutes() []admin.Route {
 func (a *API) imageTrust(w http.ResponseWriter, r *http.Request) error {
 	ref := httpapi.Param(r, "image")
 	if ref == "" {
-		return httpapi.Invalid("no image to check: image is missing")
+		return httpapi.Invalid("no image to check: the parameter image is missing")
 	}
 	auth, err := httpapi.RegistryAuth(r)
 	if err != nil {

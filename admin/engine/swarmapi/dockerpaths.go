@@ -53,7 +53,7 @@ func (a *API) checkDockerPaths(ctx context.Context, s *store.Snapshot, old *obje
 	}
 	for _, source := range dockerPaths(&spec) {
 		if !slices.Contains(accepted, source) && a.allLack(ctx, eligibleNodes(s, spec), source) {
-			return httpapi.Invalid("cannot mount %s: no node of this service has Docker, so it would be an empty folder. %s", source, dockerpath.Advice(source))
+			return httpapi.Invalid("cannot mount %s: no node of this service has Docker, so the mount would be an empty directory. %s", source, dockerpath.Advice(source))
 		}
 	}
 	return nil

@@ -37,7 +37,7 @@ func (a *API) imageVolumes(w http.ResponseWriter, r *http.Request) error {
 
 func (a *API) declaredVolumes(ctx context.Context, image string, auth *registry.AuthConfig) ([]string, error) {
 	if a.DeclaredVolumes == nil {
-		return nil, errkind.Errorf(errdefs.ErrNotImplemented, "this server does not look into images")
+		return nil, errkind.Errorf(errdefs.ErrNotImplemented, "this server cannot inspect images")
 	}
 	ctx, cancel := context.WithTimeout(ctx, pinTimeout)
 	defer cancel()

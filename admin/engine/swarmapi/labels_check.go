@@ -119,7 +119,7 @@ func checkDevices(t *swarm.TaskSpec) error {
 	shared := devicespec.Classes(object.SharedDevices(t))
 	for _, kind := range object.ReservedDeviceKinds(t) {
 		if slices.Contains(shared, devicespec.Class(kind)) {
-			return fmt.Errorf("the service reserves %.80s, and asks to share such devices too: a reservation gives its tasks the devices, "+
+			return fmt.Errorf("the service both reserves %.80s and requests shared access to such devices: the reservation already gives its tasks the devices, "+
 				"so remove them from the labels %s and %s, or from gpus and devices in a Compose file", kind, labelspec.GPUs, labelspec.Devices)
 		}
 	}
@@ -147,11 +147,11 @@ func useless(b labelspec.Binding, spec swarm.ServiceSpec) string {
 	i := slices.IndexFunc(ports, b.Of)
 	switch {
 	case i < 0:
-		return "names a port that the service does not publish: want the published number, with /udp for UDP"
+		return "names a port that the service does not publish: use the published port number, with /udp for UDP"
 	case b.Address.Is6() && !object.InMesh(ports[i]):
-		return "names a port in host mode, which does not answer on IPv6: publish it in ingress mode"
+		return "names a port in host mode, which is not reachable over IPv6: publish it in ingress mode"
 	case onHostNetwork(spec):
-		return "has no effect on network host, where the program chooses its addresses"
+		return "has no effect on the host network, where the application chooses the addresses it listens on"
 	}
 	return ""
 }

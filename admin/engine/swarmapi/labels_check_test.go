@@ -55,7 +55,7 @@ func TestCheck(t *testing.T) {
 		{"", "c:skep.cpuset=all", "label skep.cpuset: "},
 		{"", "c:skep.security-opt=apparmor=mine", "does not use AppArmor"},
 		{"c:skep.pid=wrong", "c:skep.pid=wrong", ""},
-		{"c:skep.pid=host", "c:skep.pid=host c:skep.shm-size=1m", "skep.pid was stored by an earlier version"},
+		{"c:skep.pid=host", "c:skep.pid=host c:skep.shm-size=1m", "skep.pid was stored by an older version"},
 		{"c:skep.tmpfs=/a", "c:skep.tmpfs=/a c:skep.shm-size=1m", ""},
 		{"", "skep.publish-address=[::1]:80,127.0.0.1:81", ""},
 		{"", "skep.publish-address=127.0.0.1:80/udp", "does not publish"},

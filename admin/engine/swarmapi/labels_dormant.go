@@ -50,7 +50,7 @@ func checkWoken(old *object.Service, spec swarm.ServiceSpec) error {
 	dormant, options := object.OptionLabels(&old.Spec), object.OptionLabels(&spec)
 	for _, label := range slices.Sorted(maps.Keys(dormant)) {
 		if options[label] == dormant[label] && rights.Labels(map[string]string{label: dormant[label]}) != "" {
-			return fmt.Errorf("label %s was stored by an earlier version, which did not check it, and would now give access to the host: "+
+			return fmt.Errorf("label %s was stored by an older version, which did not check it, and would now give access to the host: "+
 				"remove it, and add it in a second update if you want it", label)
 		}
 	}
@@ -71,5 +71,5 @@ func DormantLabels(svc *object.Service, rev *object.Revision) string {
 	if len(labels) == 0 {
 		return ""
 	}
-	return "these labels were stored by an earlier version, and have no effect until you remove them and add them again: " + strings.Join(labels, ", ")
+	return "these labels were stored by an older version, and have no effect until you remove them and add them again: " + strings.Join(labels, ", ")
 }

@@ -18,9 +18,9 @@ const prefix = labelspec.Prefix
 type place string
 
 const (
-	onService   place = "belongs to the service, not to its containers: put it below deploy.labels in a stack file, or give it with --label"
-	onContainer place = "belongs to the containers, not to the service: put it below labels in a stack file, or give it with --container-label"
-	onNode      place = "belongs to a node: give it with docker node update --label-add"
+	onService   place = "belongs to the service, not to its containers: put it below deploy.labels in a stack file, or set it with --label"
+	onContainer place = "belongs to the containers, not to the service: put it below labels in a stack file, or set it with --container-label"
+	onNode      place = "belongs to a node: set it with 'docker node update --label-add'"
 	onPayload   place = "belongs to a secret or a config"
 	bySkep      place = "is set by Skep itself: remove it"
 )
@@ -83,7 +83,7 @@ func checkName(here place, label string) error {
 	case here:
 		return fmt.Errorf("label %.80s is unknown: did you mean %s?", label, near)
 	default:
-		return fmt.Errorf("label %.80s is unknown: did you mean %s? That %s", label, near, all[near])
+		return fmt.Errorf("label %.80s is unknown: did you mean %s? That label %s", label, near, all[near])
 	}
 }
 
@@ -114,12 +114,12 @@ func LabelWarnings(spec swarm.ServiceSpec) (list []string) {
 	for _, labels := range []map[string]string{spec.Labels, containerOf(spec).Labels} {
 		for _, label := range slices.Sorted(maps.Keys(labels)) {
 			if strings.HasPrefix(strings.ToLower(label), prefix) && all[label] == "" && !httpspec.Ours(label) {
-				list = append(list, fmt.Sprintf("service %s: label %.80q has no effect, and a later version may give it one: names that begin with %s are Skep's", spec.Name, label, prefix))
+				list = append(list, fmt.Sprintf("service %s: label %.80q has no effect, but may have one in a later version: names that start with %s are reserved for Skep", spec.Name, label, prefix))
 			}
 		}
 	}
 	for _, route := range httpspec.SharingMaintenance(spec.Labels) {
-		list = append(list, fmt.Sprintf("service %s: the maintenance page also covers its route %s. To keep that open, add the label %s=false",
+		list = append(list, fmt.Sprintf("service %s: the maintenance page also covers its route %s. To keep that route available, add the label %s=false",
 			spec.Name, route.Name, route.Label("maintenance")))
 	}
 	return list

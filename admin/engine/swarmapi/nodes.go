@@ -173,7 +173,7 @@ func (a *ClusterAPI) awaitDemotion(ctx context.Context, ref string) error {
 		case <-ch.Changed:
 		case <-ctx.Done():
 			return errkind.Errorf(errdefs.ErrFailedPrecondition,
-				"node %s was demoted, but is still a member of the raft cluster: the other managers cannot go on without it yet. Try again later", n.ID)
+				"node %s was demoted, but is still a member of the raft cluster: the other managers cannot keep a quorum without it yet. Try again later", n.ID)
 		}
 	}
 }

@@ -46,12 +46,12 @@ func (a *API) swarmFacesInternet(s *store.Snapshot) bool {
 }
 
 func describeOpened(was, spec swarm.ServiceSpec, proxied bool, advice keepPrivate) string {
-	const sentence = "service %s opens %s to anyone who reaches its nodes, unless a firewall blocks that (see skep status). To keep it private, %s"
+	const sentence = "service %s opens %s to anyone who reaches its nodes, unless a firewall blocks that (see 'skep status'). To keep it private, %s"
 	if onHostNetwork(spec) {
 		if onHostNetwork(was) {
 			return ""
 		}
-		return fmt.Sprintf(sentence, spec.Name, "each port that it listens on", "let it listen on 127.0.0.1, or take it off the network host")
+		return fmt.Sprintf(sentence, spec.Name, "each port that it listens on", "make it listen on 127.0.0.1, or do not use the host network")
 	}
 	before, after := openings(was, proxied), openings(spec, proxied)
 	var opened []swarm.PortConfig
@@ -104,7 +104,7 @@ func openings(spec swarm.ServiceSpec, proxied bool) map[string]opening {
 
 func openingName(p swarm.PortConfig) string {
 	if p.PublishedPort == 0 {
-		return fmt.Sprintf("a free port for %d/%s", p.TargetPort, cmp.Or(p.Protocol, network.TCP))
+		return fmt.Sprintf("a random port for %d/%s", p.TargetPort, cmp.Or(p.Protocol, network.TCP))
 	}
 	return fmt.Sprintf("port %d/%s", p.PublishedPort, cmp.Or(p.Protocol, network.TCP))
 }
@@ -135,7 +135,7 @@ func privateByCommand(spec swarm.ServiceSpec, opened []swarm.PortConfig) string 
 		isRemoved, isNew := slices.Contains(options, removal(p)), slices.Contains(opened, p)
 		switch {
 		case isRemoved && (!isNew || labelspec.Addresses(bindings, p) != nil): // the user wants this one
-			return "publish it with a number instead, and give that to skep service update --publish-private"
+			return "publish it on a fixed port instead, and pass that port to 'skep service update --publish-private'"
 		case isNew && !isRemoved:
 			options = append(options, fmt.Sprintf("--publish-private %d/%s", p.PublishedPort, cmp.Or(p.Protocol, network.TCP)))
 		}

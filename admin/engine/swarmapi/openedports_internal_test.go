@@ -31,7 +31,7 @@ func TestDescribeOpened_NamesOnlyWhatIsNew(t *testing.T) {
 		"the label is removed": {was: at("127.0.0.1:80", 80), spec: at("", 80), want: "opens port 80/tcp to"},
 		"IPv6 is added":        {was: at("", 80), spec: at("0.0.0.0:80,[::]:80", 80), want: "80/tcp on IPv6"},
 		"beside a private one": {spec: at("10.0.0.1:80", 80, 81), want: "update --publish-private 81/tcp "},
-		"one target twice":     {was: at("", 80), spec: withFree, want: "with a number instead"},
+		"one target twice":     {was: at("", 80), spec: withFree, want: "on a fixed port instead"},
 		"the host's network":   {spec: onHost, want: "each port"},
 		"still the host's":     {was: onHost, spec: onHost},
 	} {

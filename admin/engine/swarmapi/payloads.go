@@ -121,7 +121,7 @@ func (p payloads[O, Spec]) add(w http.ResponseWriter, r *http.Request) error {
 		return httpapi.Invalid("%v", err)
 	}
 	if api.IsPartName(common.Name) && p.kind == "secret" && common.Name != api.PartName(common.Labels[labelspec.Stack], common.data) {
-		return httpapi.Invalid("secret %s: such names are for the files of stacks, and follow from their data", common.Name)
+		return httpapi.Invalid("secret %s: names of this form are reserved for the files that Skep uploads with a stack, and must match a hash of the data", common.Name)
 	}
 	common.Labels = p.writtenBy(r.Context(), httpapi.OrEmpty(common.Labels))
 	id := ident.NewID()
@@ -178,7 +178,7 @@ func (p payloads[O, Spec]) update(_ http.ResponseWriter, r *http.Request) error 
 			return store.ErrSequence
 		}
 		if was := p.common(p.spec(old)); dnsjob.Owns(*was.Annotations) { // its label guards it, and has it removed
-			return httpapi.Invalid("%s %s has the credentials of a DNS provider: replace them with skep http dns add", p.kind, was.Name)
+			return httpapi.Invalid("%s %s has the credentials of a DNS provider: replace them with 'skep http dns add'", p.kind, was.Name)
 		}
 		if err = labelspec.CheckPayloadLabels(p.common(p.spec(old)).Labels, now.Labels); err != nil {
 			return httpapi.Invalid("%v", err)
@@ -255,7 +255,7 @@ func (p payloads[O, Spec]) checkUnused(s *store.Snapshot, o O) error {
 		users = append(users, service.Spec.Name)
 	}
 	if r := s.ReleaseWith(o.Key()); r != nil && len(users) == 0 && api.IsPartName(store.Name(o)) {
-		return httpapi.Invalid("%s '%s' has files of release %d of stack %s, and is removed with that release", p.kind, store.Name(o), r.Number, r.Stack)
+		return httpapi.Invalid("%s '%s' holds files of release %d of stack %s, and is removed automatically with that release", p.kind, store.Name(o), r.Number, r.Stack)
 	}
 	plural := ""
 	switch {

@@ -47,7 +47,7 @@ func (p payloads[O, Spec]) checkSuccessor(s *store.Snapshot, old O, spec Spec, d
 	_, stored := p.table(s).Get(old.Key())
 	switch {
 	case !stored || labelspec.FormerOf(*now.Annotations) != "" || api.IsPartName(now.Name):
-		return httpapi.Invalid("%s: %s %s is kept by Skep", onlyLabelsText, p.kind, now.Name)
+		return httpapi.Invalid("%s: %s %s is managed by Skep", onlyLabelsText, p.kind, now.Name)
 	case !labelspec.Rotates(now.Labels):
 		return httpapi.Invalid("%s: %s %s has the label %s=false", onlyLabelsText, p.kind, now.Name, labelspec.Rotate)
 	}
@@ -60,7 +60,7 @@ func (p payloads[O, Spec]) checkSuccessor(s *store.Snapshot, old O, spec Spec, d
 // checkSecretData refuses other data for a secret that Skep itself reads by its name.
 func checkSecretData(s *store.Snapshot, name string, data []byte, deploy string) error {
 	if volumes.IsTarget(s, name) {
-		return httpapi.Invalid("%s: secret %s is a backup target, and may have the only password of its backups: remove it first", onlyLabelsText, name)
+		return httpapi.Invalid("%s: secret %s is a backup target, and may hold the only copy of the password for its backups: remove it first", onlyLabelsText, name)
 	}
 	if err := httproute.CheckSecret(s, name, data, deploy, time.Now()); err != nil {
 		return httpapi.Invalid("%v", err)
@@ -142,7 +142,7 @@ func (p payloads[O, Spec]) replace(w http.ResponseWriter, r *http.Request) error
 	}
 	admin.NameObject(r.Context(), id)
 	if err = stackhistory.Rotate(context.WithoutCancel(r.Context()), p.api.State, id); err != nil {
-		return fmt.Errorf("the %s has its new data, but a rollback may bring the earlier back, so repeat the command: %w", p.kind, err)
+		return fmt.Errorf("the %s was updated, but a rollback could restore its old data, so run the command again: %w", p.kind, err)
 	}
 	return httpapi.WriteJSON(w, http.StatusOK, swarm.SecretCreateResponse{ID: id})
 }

@@ -57,7 +57,8 @@ func checkKeepsAccess(r *http.Request, o object.Object) error {
 	if !isAuthority || !hasCertificate || r.TLS.PeerCertificates[0].Issuer.CommonName != api.UsersAuthorityName {
 		return nil
 	}
-	return httpapi.Invalid("secret %s has signed your context, so you and every other user would be shut out. Remove it as root on a manager. "+
-		"Without a shell, first send the output of skep credentials SWARM --host ADDRESS with skep node-file apply --patch, "+
-		"meanwhile run skep --context SWARM node-file confirm, and go on with that context", custody.UsersAuthority)
+	return httpapi.Invalid("secret %s is the CA that signed your certificate, so removing it would revoke your access and that of every other user. "+
+		"Remove it as root on a manager. "+
+		"If you have no shell there, first apply the output of 'skep credentials SWARM --host ADDRESS' with 'skep node-file apply --patch', "+
+		"run 'skep --context SWARM node-file confirm' while that command waits, and continue with that context", custody.UsersAuthority)
 }

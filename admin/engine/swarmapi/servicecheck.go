@@ -63,7 +63,7 @@ func checkComplete(t swarm.TaskSpec) error {
 	if t.Placement != nil {
 		for _, p := range t.Placement.Preferences {
 			if p.Spread == nil {
-				return httpapi.Invalid("malformed placement preference: only spread is known")
+				return httpapi.Invalid("malformed placement preference: only spread is supported")
 			}
 		}
 	}

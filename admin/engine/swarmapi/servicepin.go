@@ -137,7 +137,7 @@ func (p *pinner) pinBuilt(ctx context.Context, id string) []string {
 	defer cancel()
 	found, err := p.api.ResolveImage(lookup, p.name.tag+"@"+id, p.auth)
 	if err != nil { // a load balancer may have led the build to another manager
-		return append(p.pin(ctx), fmt.Sprintf("this manager lacks the image that was built as %s, so service %s gets the newest of that name", p.name.tag, p.spec.Name))
+		return append(p.pin(ctx), fmt.Sprintf("this manager does not have the image that was built as %s, so service %s gets the newest image with that name", p.name.tag, p.spec.Name))
 	}
 	return p.take(ctx, found)
 }
@@ -179,7 +179,7 @@ func (p *pinner) force(ctx context.Context) []string {
 	switch {
 	case err != nil, found.Descriptor.Digest == p.running:
 	case found.Source == imagetag.Registry:
-		return []string{fmt.Sprintf("the registry has another image under %[1]s, and the service keeps its own: --image %[1]s takes it", p.name.tag)}
+		return []string{fmt.Sprintf("the registry has a different image for %[1]s, but the service keeps its current image: use '--image %[1]s' to update it", p.name.tag)}
 	case found.Source == imagetag.Made && p.isFresh(found):
 		return p.take(ctx, found)
 	}
@@ -232,7 +232,7 @@ func (p *pinner) take(ctx context.Context, found imagetag.Resolution) []string {
 	p.taken = &found
 	warnings := []string{found.Warning}
 	if changes && found.Source == imagetag.Made && p.older(ctx, found) {
-		warnings = append(warnings, fmt.Sprintf("image %s is older than the one that the service ran: docker service rollback %s returns to that", p.name.tag, p.spec.Name))
+		warnings = append(warnings, fmt.Sprintf("image %s is older than the one that the service ran: to return to the previous image, run 'docker service rollback %s'", p.name.tag, p.spec.Name))
 	}
 	if found.Descriptor.Digest != p.name.digest {
 		p.spec.TaskTemplate.ContainerSpec.Image = p.name.tag + "@" + found.Descriptor.Digest.String()

@@ -82,7 +82,7 @@ func (p *stackPlanner) movedTag(spec *swarm.ServiceSpec, req api.ReleaseRequest)
 func (p *stackPlanner) pin(ctx context.Context, spec *swarm.ServiceSpec, req api.ReleaseRequest) (result pinResult, _ error) {
 	c := spec.TaskTemplate.ContainerSpec
 	if c == nil {
-		return result, httpapi.Invalid("service %.200s: it has no container", spec.Name)
+		return result, httpapi.Invalid("service %.200s: ContainerSpec is missing", spec.Name)
 	}
 	var live *swarm.ServiceSpec
 	old := p.existing(spec.Name)
@@ -120,7 +120,7 @@ func (p *stackPlanner) pin(ctx context.Context, spec *swarm.ServiceSpec, req api
 	if !risksOutage {
 		return result, nil
 	}
-	why := fmt.Sprintf("service %s: its tasks would stop for the image %s, which no node has and no registry confirms", spec.Name, pinner.name.tag)
+	why := fmt.Sprintf("service %s: its running tasks would be stopped to switch to the image %s, which was not found on any node or in a registry", spec.Name, pinner.name.tag)
 	// A preview only warns, because the real deploy may build the image first, or bring a login for its registry.
 	if isPreview := len(req.Services) == 0; isPreview {
 		result.warnings = append(result.warnings, why)
@@ -150,7 +150,7 @@ func (a *API) FindImages(ctx context.Context, plan CheckedPlan) error {
 		g.Go(func() error {
 			if _, err := a.ResolveImage(ctx, image, auth); err != nil {
 				return errkind.Errorf(errdefs.ErrFailedPrecondition, "service %s: no reachable node has its image %s. Start the node that has it, "+
-					"load it, or choose another release. If it is from a registry: %v", step.Name, image, err)
+					"load the image, or choose another release. The registry lookup also failed: %v", step.Name, image, err)
 			}
 			return nil
 		})

@@ -39,7 +39,7 @@ func guardMounts(ctx context.Context, s *store.Snapshot, old *object.Service, sp
 	if len(lost) == 0 {
 		return nil
 	}
-	return errkind.Errorf(errdefs.ErrFailedPrecondition, "service %s would lose %s, which skep stack deploy has given it: deploy the file with skep stack deploy %s",
+	return errkind.Errorf(errdefs.ErrFailedPrecondition, "service %s would lose %s, which 'skep stack deploy' set up: deploy the file with 'skep stack deploy %s'",
 		spec.Name, strings.Join(lost, " and "), stack)
 }
 

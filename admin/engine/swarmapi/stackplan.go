@@ -48,7 +48,7 @@ func (a *API) planStack(w http.ResponseWriter, r *http.Request) error {
 // PlanFile returns the objects of a Compose file, and the steps that would deploy them.
 func (a *API) PlanFile(ctx context.Context, name string, req api.StackRequest) (wanted api.StackObjects, _ api.StackPlan, _ error) {
 	if a.ReadCompose == nil {
-		return wanted, api.StackPlan{}, errkind.Errorf(errdefs.ErrNotImplemented, "this server reads no Compose files")
+		return wanted, api.StackPlan{}, errkind.Errorf(errdefs.ErrNotImplemented, "this server cannot read Compose files")
 	}
 	before, err := a.State.Read(ctx)
 	if err != nil {
@@ -237,7 +237,7 @@ func (p payloads[O, Spec]) plan(ctx context.Context, planner *stackPlanner, spec
 				return err
 			}
 			if err := p.checkDeployed(planner.state, o, spec); err != nil {
-				return httpapi.Invalid("it exists with other data, so give it a new name: %v", err)
+				return httpapi.Invalid("it already exists with different data, so give it a new name: %v", err)
 			}
 			changes = append(changes, api.StackChange{Field: "Data", To: "new version"})
 			planner.created[p.kind+" "+now.Name] = true

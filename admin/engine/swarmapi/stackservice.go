@@ -63,7 +63,7 @@ func checkData(s *store.Snapshot, stack string, specs []swarm.ServiceSpec) error
 		losses = append(losses, l.String())
 	}
 	if len(losses) > 0 {
-		return httpapi.Invalid("%v", release.RefuseLosses(losses, "deploy with skep stack deploy --allow-empty"))
+		return httpapi.Invalid("%v", release.RefuseLosses(losses, "deploy with 'skep stack deploy --allow-empty'"))
 	}
 	return nil
 }

@@ -107,7 +107,7 @@ func (a *ClusterAPI) initSwarm(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	if ca := req.Spec.CAConfig; req.ForceNewCluster && (len(ca.ExternalCAs) > 0 || ca.SigningCACert != "") {
-		return httpapi.Invalid("a swarm that is recovered keeps its certificate authority: change that afterwards with docker swarm ca")
+		return httpapi.Invalid("cannot change the CA together with --force-new-cluster: change it afterwards with 'docker swarm ca'")
 	}
 	id, err := a.Swarm.Init(r.Context(), req)
 	if err != nil {
@@ -115,7 +115,7 @@ func (a *ClusterAPI) initSwarm(w http.ResponseWriter, r *http.Request) error {
 	}
 	if req.ForceNewCluster {
 		if err = a.applyToRecovered(r.Context(), req); err != nil {
-			return fmt.Errorf("the swarm is recovered, but has its earlier settings: run docker swarm update with the new ones: %w", err)
+			return fmt.Errorf("the swarm was recovered, but still has its old settings: apply the new ones with 'docker swarm update': %w", err)
 		}
 	}
 	admin.NameObject(r.Context(), id)

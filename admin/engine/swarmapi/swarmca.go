@@ -81,10 +81,10 @@ func checkCA(now *swarm.CAConfig) error {
 	}
 	for _, e := range now.ExternalCAs {
 		if e == nil || e.Protocol != swarm.ExternalCAProtocolCFSSL {
-			return httpapi.Invalid("unrecognized external CA protocol: only %s is known", swarm.ExternalCAProtocolCFSSL)
+			return httpapi.Invalid("unrecognized external CA protocol: only %s is supported", swarm.ExternalCAProtocolCFSSL)
 		}
 		if u, err := url.Parse(e.URL); err != nil || u.Scheme != "https" || u.Host == "" {
-			return httpapi.Invalid("external CA URL %q is not that of an HTTPS server", e.URL)
+			return httpapi.Invalid("external CA URL %q is not a valid HTTPS URL", e.URL)
 		}
 	}
 	return nil
@@ -93,7 +93,7 @@ func checkCA(now *swarm.CAConfig) error {
 // checkFirstCA does the same as checkCA for a new swarm.
 func checkFirstCA(now *swarm.CAConfig) error {
 	if now.SigningCACert != "" {
-		return httpapi.Unbuilt("beginning a swarm with a given root certificate, instead of changing to it,")
+		return httpapi.Unbuilt("creating a swarm with your own root certificate is")
 	}
 	if err := checkCAOptions(now); err != nil {
 		return err

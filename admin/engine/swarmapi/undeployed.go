@@ -17,7 +17,7 @@ import (
 func (a *API) Undeployed(ctx context.Context, s *store.Snapshot, spec swarm.ServiceSpec, logins api.RegistryLogins) (*object.Service, []string, error) {
 	c := spec.TaskTemplate.ContainerSpec
 	if c == nil {
-		return nil, nil, httpapi.Invalid("service %.200s: it has no container", spec.Name)
+		return nil, nil, httpapi.Invalid("service %.200s: ContainerSpec is missing", spec.Name)
 	}
 	fillSpec(&spec)
 	if err := (&stackPlanner{state: s}).resolvePayloads(c); err != nil {

@@ -123,7 +123,7 @@ func constraintWarnings(spec swarm.ServiceSpec) (warnings []string) {
 		// Each attribute of an empty node differs from a value, but an unknown attribute never matches.
 		differs, err := object.ParseConstraints([]string{key + "!=value"})
 		if err == nil && !object.Match(differs, &object.Node{}) {
-			warnings = append(warnings, fmt.Sprintf("nodes have no attribute %s, so service %s can run nowhere: "+
+			warnings = append(warnings, fmt.Sprintf("nodes have no attribute %s, so service %s cannot run on any node: "+
 				"use one such as node.hostname, node.role or node.labels.NAME", key, spec.Name))
 		}
 	}

@@ -18,7 +18,7 @@ func scheduleWarnings(old *object.Service, spec swarm.ServiceSpec) []string {
 	if !losesSchedule || isForced(old, spec) {
 		return nil
 	}
-	return []string{fmt.Sprintf("job %s loses its schedule. That does not run it, but further updates do, such as: skep service update --force %[1]s", spec.Name)}
+	return []string{fmt.Sprintf("job %s no longer has a schedule. This update does not run the job, but later updates do, such as 'skep service update --force %[1]s'", spec.Name)}
 }
 
 func isForced(old *object.Service, spec swarm.ServiceSpec) bool {
@@ -33,7 +33,7 @@ func rerunWarnings(old *object.Service, spec swarm.ServiceSpec) []string {
 		return nil
 	}
 	return []string{fmt.Sprintf("job %s runs again from the beginning, as after each update, scale or rollback: "+
-		"skep stack deploy repeats only a job that has changed or failed", spec.Name)}
+		"'skep stack deploy' reruns a job only if it has changed or failed", spec.Name)}
 }
 
 // isJobWithWork reports whether a spec is that of a job which is not scaled to zero.
@@ -55,7 +55,7 @@ func retryWarnings(spec swarm.ServiceSpec) []string {
 			return nil
 		}
 	}
-	return []string{fmt.Sprintf("job %s is retried without end if it does not succeed: create jobs with --restart-max-attempts, or max_attempts in their restart_policy", spec.Name)}
+	return []string{fmt.Sprintf("job %s is retried forever if it does not succeed: create jobs with --restart-max-attempts, or max_attempts in their restart_policy", spec.Name)}
 }
 
 // migrationWarnings warns of a new image for a service that waits for a job. "docker stack deploy" updates services in any
@@ -68,8 +68,8 @@ func migrationWarnings(s *store.Snapshot, old *object.Service, spec swarm.Servic
 	for _, id := range startorder.Dependencies(s, old) {
 		job, ok := s.Services.Get(id)
 		if ok && object.IsJob(job.Spec.Mode) {
-			warnings = append(warnings, fmt.Sprintf("service %s waits for job %s, but may start its new image after that job's previous run: "+
-				"for a migration, use skep stack deploy or the label %s", spec.Name, job.Spec.Name, labelspec.PreDeploy))
+			warnings = append(warnings, fmt.Sprintf("service %s waits for job %s, but may start its new image before the job runs again, because the job's previous run counts: "+
+				"for a migration, use 'skep stack deploy' or the label %s", spec.Name, job.Spec.Name, labelspec.PreDeploy))
 		}
 	}
 	return warnings

@@ -27,7 +27,7 @@ func passwordWarnings(old *object.Service, spec swarm.ServiceSpec) (warnings []s
 	}
 	for name := range strings.FieldsSeq(initialPasswords) {
 		if changesValue(was, now, name) || changesSecret(was, now, name+"_FILE") {
-			warnings = append(warnings, fmt.Sprintf("service %s gets another %s, but a database keeps the password that it has: "+
+			warnings = append(warnings, fmt.Sprintf("service %s gets a new %s, but an existing database keeps its current password: "+
 				"if the two differ, change it in the database too", spec.Name, name))
 		}
 	}

@@ -56,7 +56,7 @@ func healthWarnings(s *store.Snapshot, old *object.Service, spec swarm.ServiceSp
 	if !endsTasks(s, old, spec) || !hasHealthCheck(spec, running) {
 		return nil
 	}
-	return []string{fmt.Sprintf("service %s has the label %s=%s, so this update succeeds even if the new tasks are unhealthy: check skep status afterwards, or set the label to %s",
+	return []string{fmt.Sprintf("service %s has the label %s=%s, so this update succeeds even if the new tasks are unhealthy: check 'skep status' afterwards, or set the label to %s",
 		spec.Name, labelspec.Health, labelspec.HealthReport, labelspec.HealthEnforce)}
 }
 
@@ -82,7 +82,7 @@ func anonymousWarnings(s *store.Snapshot, old *object.Service, spec swarm.Servic
 		})
 		if isWritten := point.Type == mount.TypeVolume && point.RW; isWritten && !isNamed {
 			warnings = append(warnings, fmt.Sprintf("the next task of service %s starts without the files at %s, which are in the anonymous volume %s "+
-				"until the old task leaves the history (skep service ps %[1]s names its node): to keep files there, mount a named volume", old.Spec.Name, point.Destination, point.Name))
+				"until the old task leaves the history ('skep service ps %[1]s' shows its node): to keep files there, mount a named volume", old.Spec.Name, point.Destination, point.Name))
 		}
 	}
 	return warnings
@@ -96,7 +96,7 @@ func newAnonymousWarnings(spec swarm.ServiceSpec) (warnings []string) {
 	}
 	for _, m := range object.MountsOf(&spec.TaskTemplate) {
 		if isAnonymous(m) && !m.ReadOnly {
-			warnings = append(warnings, fmt.Sprintf("each task of service %s gets a new anonymous volume at %s: to keep files there, give the mount a source", spec.Name, m.Target))
+			warnings = append(warnings, fmt.Sprintf("each task of service %s gets a new anonymous volume at %s: to keep files there, mount a named volume", spec.Name, m.Target))
 		}
 	}
 	return warnings

@@ -74,7 +74,7 @@ func (st *State) Info(ctx context.Context) swarm.Info {
 	}
 	if Stale(ctx) {
 		info.Error = cmp.Or(info.Error, NoLeader) // the node's own fault says why it has no leader
-		info.Warnings = append(info.Warnings, "WARNING: This manager knows of no leader. What it tells of the swarm may be old, and nothing can be changed.")
+		info.Warnings = append(info.Warnings, "WARNING: This manager cannot reach a leader. Its information about the swarm may be out of date, and nothing can be changed.")
 	}
 	info.Nodes = s.Nodes.Len()
 	info.Managers = CountManagers(s)

@@ -72,8 +72,8 @@ func (st *State) Read(ctx context.Context) (*store.Snapshot, error) {
 	if replicaErr != nil {
 		return nil, err
 	}
-	st.Logger.WarnContext(ctx, "reply from a state that may be old: no leader", "err", err)
-	reply.Header().Set(staleHeader, `110 - "this manager knows of no leader: what it tells may be old"`)
+	st.Logger.WarnContext(ctx, "no leader: responding from local state, which may be out of date", "err", err)
+	reply.Header().Set(staleHeader, `110 - "this manager cannot reach a leader: the response may be out of date"`)
 	return old, nil
 }
 
@@ -116,7 +116,7 @@ func (st *State) Change(ctx context.Context, plan func(s *store.Snapshot, tx *st
 			return err
 		}
 	}
-	return fmt.Errorf("other changes to the same object came first, %d times: %w", maxTries, err)
+	return fmt.Errorf("gave up after %d conflicts with concurrent changes to the same object: %w", maxTries, err)
 }
 
 // Clone returns a copy of an object that may be changed.

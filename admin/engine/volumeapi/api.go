@@ -100,7 +100,7 @@ func find(s *store.Snapshot, name string) (*object.Volume, error) {
 	if v := volumes.Named(s, name); v != nil {
 		return v, nil
 	}
-	return nil, errkind.Errorf(errdefs.ErrNotFound, "the swarm has no volume %s: see skep volume ls", name)
+	return nil, errkind.Errorf(errdefs.ErrNotFound, "the swarm has no volume %s: see 'skep volume ls'", name)
 }
 
 // change plans a transaction on the volume of a request, and replies with the volume after it.

@@ -18,9 +18,9 @@ import (
 func checkHasBackups(s *store.Snapshot, v *object.Volume) error {
 	switch {
 	case v.Target == "":
-		return conflict("volume %s has no backup target: run skep volume update %[1]s -o backup=SECRET", v.Name)
+		return conflict("volume %s has no backup target: run 'skep volume update %[1]s -o backup=SECRET'", v.Name)
 	case volumes.SecretNamed(s, v.Target) == nil:
-		return conflict("the backup target of volume %s is missing: run docker secret create %s FILE", v.Name, v.Target)
+		return conflict("the backup target of volume %s is missing: run 'docker secret create %s FILE'", v.Name, v.Target)
 	}
 	return nil
 }
@@ -38,11 +38,11 @@ func (a *API) backUp(w http.ResponseWriter, r *http.Request) (err error) {
 		}
 		switch s := tx.Base(); {
 		case s.Rehearsal():
-			return conflict("this swarm is a rehearsal, and writes to no backup target")
+			return conflict("this swarm is a restore test (--rehearse), so it does not write to backup targets")
 		case v.Home == "":
 			return conflict("volume %s has no data yet", v.Name)
 		case v.Removing || v.Rival != "" || volumes.Lost(s, v):
-			return conflict("volume %s cannot be backed up, because its state is %q: see skep status", v.Name, state(s, v))
+			return conflict("volume %s cannot be backed up, because its state is %q: see 'skep status'", v.Name, state(s, v))
 		}
 		v = object.Copy(v)
 		if v.Backup.Asked++; req.Accept {
@@ -62,7 +62,7 @@ func targetOf(ctx context.Context, s *store.Snapshot, name, from string) (string
 		from = cmp.Or(from, v.Target)
 	}
 	if from == "" {
-		return "", conflict("the swarm has no volume %s with a backup target: name the target's secret with --from", name)
+		return "", conflict("the swarm has no volume %s with a backup target: specify the target's secret with --from", name)
 	}
 	if err := volumes.CheckName(name); err != nil {
 		return "", err
@@ -105,7 +105,7 @@ func (q restoration) place(s *store.Snapshot) (e *volumes.Edit, n *object.Node, 
 	case v == nil:
 		e, err = volumes.Create(name, nil)
 	case q.As != "":
-		err = conflict("volume %s exists: --as needs a new name", name)
+		err = conflict("volume %s already exists: --as needs a new name", name)
 	default:
 		e = volumes.NewEdit(v)
 	}
@@ -146,15 +146,16 @@ func (q restoration) loader(s *store.Snapshot, e *volumes.Edit, node string) (st
 	hasIntactHome := v.Home != "" && !volumes.Lost(s, v)
 	switch {
 	case e.Old == nil, command != "" && !used:
-		return "", conflict(dump+"which the volume's service has to read: deploy the service first"+asFile, v.Name)
+		return "", conflict(dump+"which the volume's service has to load: deploy the service first"+asFile, v.Name)
 	case command != "" && !volumes.TriesBackups(s, node):
 		return "", conflict("node %s runs a version of Skep that cannot load a dump: update it, or choose another with --node", volumes.NodeName(s, node))
 	case command == "" && hasIntactHome:
 		// A volume that is lost gets the file, so that its service no longer waits.
-		return "", conflict(dump+"and cannot replace its files: name the program that reads it with skep volume update %[1]s -o restore=COMMAND"+asFile, v.Name)
+		return "", conflict(dump+"and cannot replace its files: set the command that loads it with 'skep volume update %[1]s -o restore=COMMAND'"+asFile, v.Name)
 	case command != "" && !q.ThisVolumeOnly:
 		if others := volumes.AlsoWritten(s, v, user); len(others) > 0 {
-			return "", conflict(dump+"and service %s also writes to volume %s, where a load would keep nothing: if the program has all its data in %[1]s, add --this-volume-only"+asFile,
+			return "", conflict(dump+"and service %s also writes to volume %s, where data loaded from the dump would not be kept: "+
+				"if the application stores all its data in %[1]s, add --this-volume-only"+asFile,
 				v.Name, user.Service.Spec.Name, strings.Join(others, " and volume "))
 		}
 	}

@@ -53,7 +53,7 @@ func (a *API) takeover(ctx context.Context, s *store.Snapshot, name, node string
 			return nil, err
 		}
 		if !volumes.Unused(e.New) {
-			return nil, conflict("volume %s is a volume of the swarm already: see skep volume ls", name)
+			return nil, conflict("volume %s is already a swarm volume: see 'skep volume ls'", name)
 		}
 		ps, err := volumes.Promotions(s, e.New, pieces, volumes.Choice{Node: node})
 		if err != nil {
@@ -78,7 +78,7 @@ func editOrCreate(s *store.Snapshot, name string) (*volumes.Edit, error) {
 
 func findNode(s *store.Snapshot, ref string) (*object.Node, error) {
 	if ref == "" {
-		return nil, httpapi.Invalid("the request names no node")
+		return nil, httpapi.Invalid("the request does not specify a node")
 	}
 	return s.Nodes.Find(ref)
 }
@@ -90,16 +90,16 @@ func (a *API) checkLocal(ctx context.Context, s *store.Snapshot, n *object.Node,
 	case !volumes.Up(s, n.ID):
 		return conflict("node %s is %s: bring it back first", node, n.Status.State)
 	case !hasVolumes(n):
-		return conflict("node %s runs a version of Skep without volumes of the swarm: update it first", node)
+		return conflict("node %s runs a version of Skep that does not support swarm volumes: update it first", node)
 	}
 	local, err := a.localOn(ctx, s, n.ID)
 	switch v, ok := local[name]; {
 	case err != nil:
 		return err
 	case !ok:
-		return conflict("node %s has no local volume %s: see docker volume ls on that node", node, name)
+		return conflict("node %s has no local volume %s: run 'docker volume ls' on that node", node, name)
 	case v.Mounted:
-		return conflict("volume %s on %s has mount options, so its data is not the node's to move or copy", name, node)
+		return conflict("volume %s on %s has mount options, so its data is stored elsewhere and Skep cannot move or copy it", name, node)
 	}
 	return nil
 }
@@ -118,7 +118,7 @@ func adoption(s *store.Snapshot, name, node string, options map[string]string) (
 		volumes.Overtaken(e.New, 0)
 		volumes.Choose(s, e.New)
 	default:
-		return nil, conflict("volume %s is a volume of the swarm already: see skep volume ls --all, and skep volume promote to give it other data", name)
+		return nil, conflict("volume %s is already a swarm volume: see 'skep volume ls --all', and use 'skep volume promote' to replace its data", name)
 	}
 	claims := claimsOn(s, name)
 	for _, c := range claims {

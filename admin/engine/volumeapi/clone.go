@@ -63,9 +63,9 @@ func planClone(s *store.Snapshot, p volumes.Piece, name string, pieces []volumes
 	case err != nil:
 		return nil, err
 	case !isKept(p):
-		return nil, conflict("the data %s of volume %s is of the kind %q: only an earlier state, or data that was set aside, can be cloned", p.Handle(), p.Name, kindOf(s, &p))
+		return nil, conflict("cannot clone copy %s of volume %s, whose kind is %q: only an earlier state, or data that was set aside, can be cloned", p.Handle(), p.Name, kindOf(s, &p))
 	case volumes.Named(s, name) != nil, slices.ContainsFunc(pieces, func(o volumes.Piece) bool { return o.Volume == name }):
-		return nil, conflict("there is a volume %s already: choose another name", name)
+		return nil, conflict("volume %s already exists: choose another name", name)
 	}
 	e.New = volumes.Settle(e.New, p.Node, object.OriginKept)
 	volumes.Choose(s, e.New)

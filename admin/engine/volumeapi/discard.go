@@ -33,17 +33,17 @@ func (a *API) discard(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	if p.Role != volumes.Aside && !p.BeforeLoss {
-		return conflict("the data %s of volume %s is of the kind %q: only data that was set aside, or kept before a loss, can be discarded", id, name, kindOf(s, &p))
+		return conflict("cannot discard copy %s of volume %s, whose kind is %q: only data that was set aside, or kept before a loss, can be discarded", id, name, kindOf(s, &p))
 	}
 	// A promotion may have chosen this directory as a volume's data, and the node may not have acted on that yet.
 	for v := range s.Volumes.All() {
 		if v.Home == p.Node && v.Source == p.Key {
-			return conflict("the data %s has been promoted, and is about to become volume %s", id, v.Name)
+			return conflict("copy %s has been promoted, and is about to become volume %s", id, v.Name)
 		}
 		isBeingPromoted := v.Source != "" && v.Error == ""
 		mayBuildFromIt := v.Home == p.Node && v.ID == p.ID
 		if isBeingPromoted && mayBuildFromIt {
-			return conflict("volume %s is being promoted, and its new data may be built from the data %s: wait until it is ready", v.Name, id)
+			return conflict("volume %s is being promoted, and its new data may be built from copy %s: wait until it is ready", v.Name, id)
 		}
 	}
 	if err = a.Discard(ctx, p.Node, p.Key); err != nil {
@@ -60,7 +60,7 @@ func findPiece(pieces []volumes.Piece, name, id string) (volumes.Piece, error) {
 		return isNamed && reportedByNode
 	})
 	if i < 0 {
-		return volumes.Piece{}, errkind.Errorf(errdefs.ErrNotFound, "no node that is up has data of volume %s with the ID %s: see skep volume ls --all", name, id)
+		return volumes.Piece{}, errkind.Errorf(errdefs.ErrNotFound, "no node that is up has a copy of volume %s with the ID %s: see 'skep volume ls --all'", name, id)
 	}
 	return pieces[i], nil
 }

@@ -1,10 +1,11 @@
-// Package volumeapi is the API of the swarm's volumes: their part in Docker's routes, and the routes below
-// /skep/volumes. Such a volume has a record in the store, and its data on one node, its home. Other nodes may have
+// Package volumeapi is the API of swarm volumes: it handles them in Docker's volume routes, and serves the routes below
+// /skep/volumes. A swarm volume has a record in the store, and its data is on one node, its home node. Other nodes may have
 // standby copies, and a backup target may have backups.
 //
 // Most requests only change records, by the rules of package store/volumes, and the leader then moves or copies the
-// data. The handlers ask nodes directly which data they have, which backups a target has, and to discard old data.
+// data. The handlers contact nodes directly only to inspect or prepare data: for example to list a node's copies,
+// to list the backups in a target, or to discard an old copy.
 //
-// The files folders*.go let a client copy a project's folder into a volume: they serve the files of volumes, and say
-// which paths a node has. These routes reach data without a container, so they are for admins.
+// The files folders*.go let a client copy a directory of a Compose project into a volume: they serve the files of volumes,
+// and report which paths exist on a node. These routes access data without a container, so they require the admin role.
 package volumeapi

@@ -122,7 +122,7 @@ func (m Merged) Create(ctx context.Context, req volume.CreateRequest) (volume.Vo
 		case req.Driver == "" && len(req.DriverOpts) == 0:
 			return m.show(ctx, s, v), nil
 		}
-		return volume.Volume{}, conflict("volume %s is a volume of the swarm: choose another name", req.Name)
+		return volume.Volume{}, conflict("volume %s is a swarm volume: choose another name", req.Name)
 	}
 	if err := m.Editor.edit(ctx, func(s *store.Snapshot) (*volumes.Edit, error) { return creation(s, req) }); err != nil {
 		return volume.Volume{}, err
@@ -145,7 +145,7 @@ func creation(s *store.Snapshot, req volume.CreateRequest) (*volumes.Edit, error
 	case v.Removing:
 		return nil, conflict("volume %s is being removed", v.Name)
 	case len(req.DriverOpts) > 0 && !maps.Equal(v.Options, req.DriverOpts):
-		return nil, conflict("volume %s exists with other options: change them with skep volume update", v.Name)
+		return nil, conflict("volume %s already exists with different options: change them with 'skep volume update'", v.Name)
 	default:
 		return nil, nil //nolint:nilnil // nothing is to be done
 	}
@@ -186,11 +186,11 @@ func (m Merged) AllowMounts(ctx context.Context, h *container.HostConfig) error 
 		switch v := m.record(ctx, s, name); {
 		case v == nil:
 		case v.Home == "":
-			return conflict("volume %s of the swarm is on no node yet: mount it in a service, or run skep volume move %[1]s NODE", name)
+			return conflict("swarm volume %s has no home node yet: mount it in a service, or run 'skep volume move %[1]s NODE'", name)
 		case v.Home != m.State.Swarm.Info(ctx).NodeID:
-			return conflict("volume %s of the swarm is on %s: run the container there, or mount the volume in a service", name, volumes.NodeName(s, v.Home))
+			return conflict("swarm volume %s is on %s: run the container there, or mount the volume in a service", name, volumes.NodeName(s, v.Home))
 		case !volumes.Mountable(v) || v.Origin != "":
-			return conflict("volume %s of the swarm cannot be mounted now, because its state is %q: see skep volume ls", name, state(s, v))
+			return conflict("swarm volume %s cannot be mounted now, because its state is %q: see 'skep volume ls'", name, state(s, v))
 		}
 	}
 	return nil
@@ -203,7 +203,7 @@ func (m Merged) Remove(ctx context.Context, name string, force bool) error {
 	}
 	if _, err := m.State.Swarm.Replica(); err != nil && m.State.Swarm.Info(ctx).NodeID != "" {
 		if local, _ := m.Local.Inspect(ctx, name); local.Driver == object.VolumeDriver {
-			return errkind.Errorf(errdefs.ErrUnavailable, "volume %s is a volume of the swarm: run this command on a manager", name)
+			return errkind.Errorf(errdefs.ErrUnavailable, "volume %s is a swarm volume: run this command on a manager", name)
 		}
 	}
 	return m.Local.Remove(ctx, name, force)

@@ -246,7 +246,7 @@ func (d Draft) complete(ctx context.Context, edits []*volumes.Edit) (err error) 
 			return err
 		}
 		if e.Old == nil && v.Labels[labelspec.From] != "" { // an admin's deployment would copy that path
-			if err = forAdmins(ctx, "the label "+labelspec.From+" of volume "+v.Name+" names a path of a node, which"); err != nil {
+			if err = forAdmins(ctx, "the label "+labelspec.From+" of volume "+v.Name+" refers to a path on a node, which"); err != nil {
 				return err
 			}
 		}

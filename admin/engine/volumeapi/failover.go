@@ -23,7 +23,7 @@ func failoverStatus(s *store.Snapshot, usage *volumes.Usage, v *object.Volume) *
 		out.NotReadySince = instant(v.NoFailoverSince)
 		// Only its home can begin a lease, so the reason stays although it may be over.
 		if unleased := v.Lease == nil || v.Lease.Ending; unleased && !volumes.Up(s, v.Home) {
-			out.NotReady += " (as of when its home was lost)"
+			out.NotReady += " (as of when its home node was lost)"
 		}
 	}
 	for _, m := range usage.Group(v) {
@@ -37,7 +37,7 @@ func failoverStatus(s *store.Snapshot, usage *volumes.Usage, v *object.Volume) *
 	// The leader has recorded no obstacle, but the volume is ready only once its home holds the lease.
 	leaseHeld := v.Lease != nil && v.Lease.Held
 	if out.NotReady == "" && !leaseHeld {
-		out.NotReady, out.NotReadySince = "its lease has not begun yet", v.UpdatedAt
+		out.NotReady, out.NotReadySince = "its home node does not hold the failover lease yet", v.UpdatedAt
 	}
 	return out
 }

@@ -154,7 +154,7 @@ func (ed *Editor) startObstacles(ctx context.Context, s *store.Snapshot, v *obje
 		notes = append(notes, fmt.Sprintf("The tasks cannot start on %s until it has %s, which they bind-mount.", volumes.NodeName(s, node), source))
 	}
 	if v.NoFailover != "" && !volumes.Up(s, v.Home) { // only the leader knows about images
-		notes = append(notes, "It has not failed over by itself: "+v.NoFailover+".")
+		notes = append(notes, "It has not failed over automatically: "+v.NoFailover+".")
 	}
 	return notes
 }

@@ -68,7 +68,7 @@ func (a *FolderAPI) PeerRoutes() []admin.Route {
 			return h
 		}
 		return func(_ http.ResponseWriter, r *http.Request) error {
-			return errkind.Errorf(errdefs.ErrPermissionDenied, "the node of volume %s allows no cp from other nodes (admin.local_exec_only)", httpapi.Param(r, "volume"))
+			return errkind.Errorf(errdefs.ErrPermissionDenied, "the node of volume %s does not allow cp from other nodes (admin.local_exec_only)", httpapi.Param(r, "volume"))
 		}
 	}
 	unchanged := func(h httpapi.Handler) httpapi.Handler { return h }
@@ -121,14 +121,14 @@ func (a *FolderAPI) onHome(h httpapi.Handler) httpapi.Handler {
 		case v == nil:
 			// It is no volume of the swarm, so the request means a local volume of this node.
 		case v.Home == "":
-			return errkind.Errorf(errdefs.ErrConflict, "volume %s is on no node yet: run skep volume move %[1]s NODE", name)
+			return errkind.Errorf(errdefs.ErrConflict, "volume %s has no home node yet: run 'skep volume move %[1]s NODE'", name)
 		case !volumes.Mountable(v) || v.Origin != "":
-			return errkind.Errorf(errdefs.ErrConflict, "volume %s cannot be used now: see skep volume ls", name)
+			return errkind.Errorf(errdefs.ErrConflict, "volume %s cannot be used now: see 'skep volume ls'", name)
 		case fills && !volumes.Unfilled(v):
 			// A fill deletes the remains of an interrupted fill. That is no longer safe once tasks may have run.
-			return errkind.Errorf(errdefs.ErrConflict, "another deployment has filled volume %s meanwhile", name)
+			return errkind.Errorf(errdefs.ErrConflict, "another deploy has already copied the initial files into volume %s", name)
 		case from != "" && v.Labels[labelspec.From] != v.Home+":"+from:
-			return errkind.Errorf(errdefs.ErrConflict, "volume %s is on %s, and does not wait for that folder of this node: see docker volume inspect %[1]s", name, volumes.NodeName(s, v.Home))
+			return errkind.Errorf(errdefs.ErrConflict, "volume %s is on %s, and is not set up to be filled from that directory on this node: see 'docker volume inspect %[1]s'", name, volumes.NodeName(s, v.Home))
 		default:
 			r.URL.RawQuery += "&node=" + v.Home
 		}

@@ -141,6 +141,6 @@ func checkUnused(s *store.Snapshot, name string, claims []volumes.Claim) error {
 
 // taken returns the error for a new volume whose name a local volume of a node has.
 func taken(s *store.Snapshot, name, node string) error {
-	return conflict("%s has a local volume %s, and a new volume of the swarm would be empty: keep the data with skep volume adopt %[2]s --node %[1]s, or choose another name",
+	return conflict("%s has a local volume %s, and a new swarm volume would be empty: keep the data with 'skep volume adopt %[2]s --node %[1]s', or choose another name",
 		volumes.NodeName(s, node), name)
 }

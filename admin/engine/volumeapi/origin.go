@@ -77,13 +77,13 @@ func (repo backupList) named(prefix string) (b object.Backup, err error) {
 	case len(list) == 0:
 		return b, repo.missing(prefix)
 	case len(list) > 1:
-		return b, httpapi.Invalid("the IDs of %d backups begin with %s: give more of the ID", len(list), prefix)
+		return b, httpapi.Invalid("the IDs of %d backups start with %s: specify more of the ID", len(list), prefix)
 	}
 	return list[0], nil
 }
 
 func (repo backupList) missing(prefix string) error {
-	return errkind.Errorf(errdefs.ErrNotFound, "the target has no %s of volume %s: see skep volume backups %[2]s", strings.TrimSpace("backup "+prefix), repo.name)
+	return errkind.Errorf(errdefs.ErrNotFound, "the backup target has no %s of volume %s: see 'skep volume backups %[2]s'", strings.TrimSpace("backup "+prefix), repo.name)
 }
 
 // candidates returns the backups among which a restore chooses if the user names none: the volume's own.
@@ -104,7 +104,7 @@ func (repo backupList) candidates(replacesData, targetNamed bool) ([]object.Back
 	foreign := others[0].Series != "" && !ofThisSwarm
 	overwritesUnasked := replacesData && foreign && !targetNamed
 	if ambiguous || overwritesUnasked {
-		return nil, conflict("volume %s has no backup of its own, and the newest in the target is of %s: see skep volume backups --wide %[1]s, and choose one, for example with --snapshot %[3]s",
+		return nil, conflict("volume %s has no backup of its own, and the newest backup in the target is from %s: see 'skep volume backups --wide %[1]s', and choose one, for example with --snapshot %[3]s",
 			repo.name, newest.Origin, newest.ShortID())
 	}
 	return others, nil
@@ -121,6 +121,6 @@ func (repo backupList) newestGood(list []object.Backup) (b object.Backup, passed
 			}
 		}
 	}
-	return b, nil, conflict("all backups of volume %s are damaged: see skep volume backups %[1]s; if you have put the damaged files back, name one, for example with --snapshot %.8[2]s",
+	return b, nil, conflict("all backups of volume %s are damaged: see 'skep volume backups %[1]s'; if you have repaired the damaged files, choose a backup, for example with --snapshot %.8[2]s",
 		repo.name, list[len(list)-1].ID)
 }

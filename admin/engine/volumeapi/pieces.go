@@ -76,7 +76,7 @@ func (a *API) piecesOn(ctx context.Context, s *store.Snapshot, n *object.Node, m
 	case !volumes.Up(s, n.ID):
 		return volumes.Recorded(s, n.ID), "it is " + string(n.Status.State)
 	case !hasVolumes(n):
-		return nil, "its version of Skep cannot list them"
+		return nil, "its version of Skep cannot list volume data"
 	case a.Pieces == nil:
 		return volumes.Recorded(s, n.ID), ""
 	}

@@ -69,7 +69,7 @@ func (a *API) findStandIns(ctx context.Context, s *store.Snapshot, plan *volumes
 		}
 		state, ok := p.SameInstant(pieces)
 		if !ok {
-			return conflict("volume %s is unchanged, because its copy is no longer the one that was shown: run skep volume promote again", p.Volume.Name)
+			return conflict("volume %s is unchanged, because its copy has changed since it was shown to you: run 'skep volume promote' again", p.Volume.Name)
 		}
 		if state.Role != volumes.Copy {
 			in[p.Volume.ID] = state

@@ -152,7 +152,7 @@ func (a *API) promote(w http.ResponseWriter, r *http.Request) error {
 	case req.Empty && len(req.Fills) == 0: // no loss was confirmed, so only an unused volume may start empty
 		return a.change(w, r, startEmpty)
 	case len(req.Copies)+len(req.Fills) == 0:
-		return httpapi.Invalid("the request names no copy")
+		return httpapi.Invalid("the request does not specify a copy")
 	}
 	s, err := a.State.Read(ctx)
 	if err != nil {
@@ -191,7 +191,7 @@ func (a *API) promote(w http.ResponseWriter, r *http.Request) error {
 // startEmpty lets a new volume start empty, although a node has data of an earlier volume of its name.
 func startEmpty(tx *store.Tx, v *object.Volume) error {
 	if !volumes.Unused(v) {
-		return conflict("volume %s has been in use: if it is lost, skep volume promote %[1]s --empty of this version shows what is given up, and asks", v.Name)
+		return conflict("volume %s has already been used: if its data is lost, run 'skep volume promote %[1]s --empty' with an up-to-date client, which shows what you would lose and asks first", v.Name)
 	}
 	tx.Update(volumes.StartedEmpty(tx.Base(), v))
 	return nil
@@ -247,7 +247,7 @@ func confirmedPlan(s *store.Snapshot, v *object.Volume, pieces []volumes.Piece, 
 		return nil, err
 	}
 	if other := unconfirmed(plan, req); other != "" {
-		return nil, conflict("the copy of volume %s is not the one that was shown: run skep volume promote %s again", other, v.Name)
+		return nil, conflict("the copy of volume %s has changed since it was shown to you: run 'skep volume promote %s' again", other, v.Name)
 	}
 	return plan, nil
 }

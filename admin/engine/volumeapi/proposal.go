@@ -97,11 +97,11 @@ func describeRecovery(proposal *api.Promotions, s *store.Snapshot, v *object.Vol
 			proposal.Notes = append(proposal.Notes, fmt.Sprintf("The last backup of volume %s is not used (%s).", member.Name, backupSummary(proposal.Now, b)))
 		}
 		if member.Labels[labelspec.Folder]+member.Labels[labelspec.File] != "" {
-			proposal.Notes = append(proposal.Notes, fmt.Sprintf("Volume %s got its first files from a project. skep volume cp copies them in again.", member.Name))
+			proposal.Notes = append(proposal.Notes, fmt.Sprintf("Volume %s got its initial files from a Compose project. Copy them in again with 'skep volume cp'.", member.Name))
 		}
 	}
 	if why := volumes.OnFailedDisk(s, v.Home, v.Name); why != "" {
-		proposal.Notes = append(proposal.Notes, fmt.Sprintf("The present data of volume %s is passed over, however new it is, because %s. Nothing is lost if you wait until that disk works again.", v.Name, why))
+		proposal.Notes = append(proposal.Notes, fmt.Sprintf("The current data of volume %s is not used, even if it is newer, because %s. Nothing is lost if you wait until that disk works again.", v.Name, why))
 	}
 	var untouched []*object.Volume
 	keepsPresentData := len(plan.Promotions) > 0 && plan.Promotions[0].Stays(s)
@@ -118,7 +118,8 @@ func describeRecovery(proposal *api.Promotions, s *store.Snapshot, v *object.Vol
 // data.
 func untouchedNotes(untouched []*object.Volume) (notes []string) {
 	for _, m := range untouched {
-		notes = append(notes, fmt.Sprintf("Volume %s of the same tasks keeps its present data. A database that spreads over both may be inconsistent, or repeat from its log what you want to undo.", m.Name))
+		notes = append(notes, fmt.Sprintf("Volume %s, which the same tasks use, keeps its current data. "+
+			"A database that spans both volumes may be inconsistent, or may replay from its log the changes that you want to undo.", m.Name))
 	}
 	return notes
 }
@@ -168,7 +169,7 @@ func newerBackupNote(now time.Time, p volumes.Promotion, fallback volumes.Fallba
 	if fallback.Err != nil {
 		return []string{note + "cannot be read now: " + fallback.Err.Error()}
 	}
-	return []string{note + "is not chosen. To take it: skep volume restore " + p.Volume.Name}
+	return []string{note + "was not chosen. To use it instead, run: skep volume restore " + p.Volume.Name}
 }
 
 func backupSummary(now time.Time, b *object.Backup) string {
@@ -188,7 +189,7 @@ func commonInstantNote(plan *volumes.Recovery) []string {
 	if !someWentBack || slices.ContainsFunc(ps, func(p volumes.Promotion) bool { return p.Taken != ps[i].Taken }) {
 		return nil
 	}
-	return []string{"These volumes go on from one instant, so that they fit together. Newer copies of single ones are set aside."}
+	return []string{"These volumes continue from the same point in time, so that they are consistent. Newer copies of individual volumes are kept as \"set aside\"."}
 }
 
 // mixedInstantsNote warns if the volumes of a plan get data of different points in time.
@@ -208,7 +209,8 @@ func mixedInstantsNote(plan *volumes.Recovery) []string {
 	if len(instants) < 2 {
 		return nil
 	}
-	return []string{"Volumes " + strings.Join(names, " and ") + " show different instants. A database that spreads over them may be inconsistent. To go back to one instant, name the oldest data with --data."}
+	return []string{"Volumes " + strings.Join(names, " and ") + " have data from different points in time. " +
+		"A database that spans them may be inconsistent. To return them to the same point in time, choose the oldest copy with --data."}
 }
 
 // obstacles returns notes on the problems that the tasks of v's group will have on their new node: they may be unable
@@ -221,7 +223,7 @@ func obstacles(s *store.Snapshot, v *object.Volume, node string) (notes []string
 	}
 	name, usage := volumes.NodeName(s, node), volumes.NewUsage(s)
 	if n.Spec.Availability == swarm.NodeAvailabilityPause {
-		notes = append(notes, fmt.Sprintf("The tasks wait while %s is paused: docker node update --availability active %[1]s", name))
+		notes = append(notes, fmt.Sprintf("The tasks wait while %s is paused. To resume it, run: docker node update --availability active %[1]s", name))
 	}
 	for _, m := range usage.Group(v) {
 		if why := usage.Unfit(m, n); why != "" {
@@ -246,8 +248,8 @@ func localDataNote(s *store.Snapshot, user volumes.User, data, from, to string) 
 	case ofSwarm, labelspec.DataAnywhere(user.Service.Spec.Labels)(data):
 		return nil
 	case path.IsAbs(data):
-		return []string{fmt.Sprintf("Service %s also writes to the directory %s, which stays on %s. It gets the one on %s: create that if it is missing.", service, data, from, to)}
+		return []string{fmt.Sprintf("Service %s also writes to the directory %s, which stays on %s. The service will use the same path on %s: create the directory there if it is missing.", service, data, from, to)}
 	default:
-		return []string{fmt.Sprintf("Service %s also has the local volume %s, which stays on %s. It gets one on %s, which may be empty.", service, data, from, to)}
+		return []string{fmt.Sprintf("Service %s also has the local volume %s, which stays on %s. The service will use a volume with that name on %s, which may be empty.", service, data, from, to)}
 	}
 }

@@ -26,7 +26,7 @@ func (m Merged) remove(ctx context.Context, id string) error {
 			return conflict("remove %s: volume is in use by service %s", v.Name, strings.Join(users, ", "))
 		}
 		if user, ok := volumes.PausedUser(s, v); ok {
-			return conflict("remove %s: volume is in use by service %s.%d, which is scaled to 0: remove the service, or scale it to the replicas that it keeps",
+			return conflict("remove %s: volume is in use by service %s.%d, which is scaled to 0: remove the service, or scale it up to the number of replicas that you want to keep",
 				v.Name, user.Service.Spec.Name, user.Slot)
 		}
 		markTargets(tx, v)
@@ -65,7 +65,7 @@ func (m Merged) awaitRemoval(ctx context.Context, id string) error {
 		select {
 		case <-ch.Changed:
 		case <-ctx.Done():
-			return conflict("volume %s is not removed yet: it goes when %s has deleted its data", v.Name, volumes.NodeName(ch.Snapshot, v.Home))
+			return conflict("volume %s is not removed yet: it will be removed once %s has deleted its data", v.Name, volumes.NodeName(ch.Snapshot, v.Home))
 		}
 	}
 }
@@ -75,12 +75,14 @@ func CheckNodeRemoval(s *store.Snapshot, n *object.Node) error {
 	node := volumes.NodeName(s, n.ID)
 	if names := volumes.HomedOn(s, n.ID); len(names) > 0 {
 		return errkind.Errorf(errdefs.ErrFailedPrecondition,
-			"node %s is the home of these volumes: %s. Move them with skep volume move. If the node is lost, use skep volume promote or skep volume restore. --force removes the node with their data",
+			"node %s is the home node of these volumes: %s. Move them with 'skep volume move'. "+
+				"If the node is lost, use 'skep volume promote' or 'skep volume restore'. With --force, the node is removed and its data is lost",
 			node, strings.Join(names, ", "))
 	}
 	if names := volumes.LastCopiesOn(s, n.ID); len(names) > 0 {
 		return errkind.Errorf(errdefs.ErrFailedPrecondition,
-			"node %s has the last good copy of these volumes: %s. Bring it or their homes back, and see skep status. --force removes the node with those copies",
+			"node %s has the last good copy of these volumes: %s. Bring this node or their home nodes back online, and see 'skep status'. "+
+				"With --force, the node is removed and those copies are lost",
 			node, strings.Join(names, ", "))
 	}
 	return nil

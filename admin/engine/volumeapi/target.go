@@ -29,7 +29,7 @@ func (d Draft) resolve(ctx context.Context, name, stack string) (string, error) 
 	}
 	names = slices.DeleteFunc(names, func(n string) bool { return d.secret(n) == nil })
 	if len(names) == 0 {
-		return "", httpapi.Invalid("no secret %s describes the backup target: create it with docker secret create %[1]s FILE", name)
+		return "", httpapi.Invalid("secret %s, which should describe the backup target, does not exist: create it with 'docker secret create %[1]s FILE'", name)
 	}
 	i := slices.IndexFunc(names, func(n string) bool { return volumes.IsTarget(d.State, n) })
 	name = names[max(i, 0)]
@@ -37,7 +37,7 @@ func (d Draft) resolve(ctx context.Context, name, stack string) (string, error) 
 		return "", err
 	}
 	if _, err := backupspec.ParseTarget(d.secret(name)); err != nil {
-		return "", httpapi.Invalid("secret %s is no backup target: %v", name, err)
+		return "", httpapi.Invalid("secret %s is not a valid backup target: %v", name, err)
 	}
 	return name, nil
 }
@@ -86,7 +86,7 @@ func (ed *Editor) tryTarget(ctx context.Context, d Draft, v *object.Volume) erro
 
 func (ed *Editor) askTarget(ctx context.Context, d Draft, node, target, volume string, isNew bool) ([]object.Backup, error) {
 	if ed.Backups == nil {
-		return nil, errkind.Errorf(errdefs.ErrNotImplemented, "this server reaches no backup targets")
+		return nil, errkind.Errorf(errdefs.ErrNotImplemented, "this server cannot access backup targets")
 	}
 	ctx, cancel := context.WithTimeout(ctx, targetTimeout)
 	defer cancel()
@@ -110,7 +110,7 @@ func forAdmins(ctx context.Context, what string) error {
 	if admin.Caller(ctx).Role >= admin.Admin {
 		return nil
 	}
-	return errkind.Errorf(errdefs.ErrPermissionDenied, "access denied: %s is for %s", what, admin.Admin)
+	return errkind.Errorf(errdefs.ErrPermissionDenied, "access denied: %s requires the %s role", what, admin.Admin)
 }
 
 // checkCommands refuses callers below admin to set an option that runs a command in a container.

@@ -78,7 +78,7 @@ func (repo backupList) excused(list []object.Backup) []object.Backup {
 	return list
 }
 
-// at returns the companion's backup of the same instant as b, or nil.
+// at returns the companion's backup of the same point in time as b, or nil.
 func (c companion) at(b object.Backup) *object.Backup {
 	i := slices.IndexFunc(c.backups, func(o object.Backup) bool { return o.Taken == b.Taken && b.Taken != 0 && !o.Dump })
 	if i < 0 {
@@ -98,7 +98,7 @@ func addCompanions(reply *api.VolumeRestore, target string, b object.Backup, oth
 			return nil, c.err
 		}
 		if match == nil || match.Flaw == object.FlawDamaged {
-			return nil, conflict("volume %s has no intact backup from the same instant as backup %.8s of volume %s: choose another with '--snapshot', or restore each volume by itself", c.name, b.ID, reply.Volume)
+			return nil, conflict("volume %s has no intact backup from the same point in time as backup %.8s of volume %s: choose another with '--snapshot', or restore each volume by itself", c.name, b.ID, reply.Volume)
 		}
 		reply.With = append(reply.With, api.RestoredWith{Volume: c.name, Backup: c.view(*match), Epoch: c.volume.Epoch})
 		from = append(from, object.VolumeRestore{Target: target, Volume: c.name, Snapshot: match.ID})
@@ -114,10 +114,10 @@ func companionNotes(volume string, b object.Backup, others []companion) (notes [
 		case c.err != nil:
 			notes = append(notes, fmt.Sprintf("The backups of volume %s could not be compared with this one: %v.", c.name, c.err))
 		case match != nil:
-			notes = append(notes, fmt.Sprintf("Backup %.8s of volume %s is from the same instant. Unless you restore that, too, use 'skep volume restore --together %s' to restore both at once.",
+			notes = append(notes, fmt.Sprintf("Backup %.8s of volume %s is from the same point in time. Unless you restore that, too, use 'skep volume restore --together %s' to restore both at once.",
 				match.ID, c.name, volume))
 		case len(c.backups) > 0:
-			notes = append(notes, fmt.Sprintf("Volume %s has no backup from the same instant.", c.name))
+			notes = append(notes, fmt.Sprintf("Volume %s has no backup from the same point in time.", c.name))
 		}
 	}
 	return notes

@@ -45,9 +45,9 @@ func checkVerifiable(s *store.Snapshot, v *object.Volume) error {
 	hasSettledHome := hasOneHome && isIdle
 	switch {
 	case !hasSettledHome || volumes.Lost(s, v):
-		return conflict("the home of volume %s verifies its backups, and its state is %q: see skep status, or restore one with --as NEWNAME", v.Name, state(s, v))
+		return conflict("cannot verify the backups of volume %s on its home node, because the volume's state is %q: see 'skep status', or restore a backup with --as NEWNAME", v.Name, state(s, v))
 	case !volumes.TriesBackups(s, v.Home):
-		return conflict("node %s, the home of volume %s, runs a version of Skep that cannot verify backups: update it", volumes.NodeName(s, v.Home), v.Name)
+		return conflict("node %s, the home node of volume %s, runs a version of Skep that cannot verify backups: update it", volumes.NodeName(s, v.Home), v.Name)
 	}
 	return nil
 }
@@ -78,7 +78,7 @@ func (a *API) toVerify(ctx context.Context, name, prefix string) (string, error)
 	if prefix == "" {
 		own := repo.only(repo.own)
 		if len(own) == 0 {
-			return "", conflict("volume %s has no backup yet: run skep volume backup %[1]s", name)
+			return "", conflict("volume %s has no backup yet: run 'skep volume backup %[1]s'", name)
 		}
 		return own[len(own)-1].ID, nil
 	}

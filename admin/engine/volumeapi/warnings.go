@@ -70,7 +70,7 @@ func warnings(d Draft, old *object.Service, spec swarm.ServiceSpec, ignored func
 	advice = uncopied(svc, edits)
 	if name := volumes.StopsFirst(s, svc); name != "" && volumes.StartsFirst(svc) {
 		advice = append(advice, fmt.Sprintf("service %s is updated stop-first, because with start-first two of its tasks would write to volume %s: "+
-			"if they can share their files, run skep volume update %[2]s -o shared=true", spec.Name, name))
+			"if they can share their files, run 'skep volume update %[2]s -o shared=true'", spec.Name, name))
 	}
 	return volumes.EndedProtection(s, edits), advice
 }
@@ -87,7 +87,7 @@ func uncopied(svc *object.Service, edits []*volumes.Edit) (list []string) {
 		isTemplate := strings.Contains(data, "{{")
 		isLocalData := !ofSwarm && !isTemplate
 		if isLocalData && !labelspec.DataAnywhere(svc.Spec.Labels)(data) {
-			list = append(list, fmt.Sprintf("service %s also has data in %s, which is not copied with volume %s and stays on a lost machine: "+
+			list = append(list, fmt.Sprintf("service %s also has data in %s, which is not copied with volume %s and would be lost with its node: "+
 				"keep it in a volume with the driver %s", svc.Spec.Name, labelspec.DescribeData(data), edits[i].New.Name, object.VolumeDriver))
 		}
 	}
