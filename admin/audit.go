@@ -210,7 +210,7 @@ func (a *Audit) replay(name string, f func(Record) error) (size int64, err error
 			return 0, fmt.Errorf("%w after record %d: %w", ErrDamaged, a.chain.number, err)
 		}
 		if size == 0 && name != fmt.Sprintf("%020d", rec.Sequence) {
-			return 0, fmt.Errorf("%w: begins with record %d", ErrDamaged, rec.Sequence)
+			return 0, fmt.Errorf("%w: the file starts with record %d, which does not match its name", ErrDamaged, rec.Sequence)
 		}
 		if err := a.chain.follow(rec, hash); err != nil {
 			return 0, err

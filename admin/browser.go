@@ -12,7 +12,7 @@ import (
 // link to the dashboard: opening it changes nothing.
 func ForeignPage(r *http.Request, scheme string) string {
 	if origin := r.Header.Get("Origin"); origin != "" && origin != scheme+"://"+r.Host {
-		return fmt.Sprintf("origin %q is not this node's", origin)
+		return fmt.Sprintf("origin %q does not match this node's address", origin)
 	}
 	// Images, scripts and links are requested without an origin.
 	switch r.Header.Get("Sec-Fetch-Site") {
@@ -22,7 +22,7 @@ func ForeignPage(r *http.Request, scheme string) string {
 	if r.Method == http.MethodGet && r.URL.Path == "/" && r.Header.Get("Sec-Fetch-Dest") == "document" {
 		return ""
 	}
-	return "the request comes from the page of another site"
+	return "the request comes from a page on another site"
 }
 
 // MarkAsData sets the headers that keep a browser from storing a reply or running it as

@@ -38,7 +38,7 @@ func (r Route) checkDryRun(req *http.Request) error {
 	for key, values := range req.URL.Query() {
 		isKnown := r.DryRun == DryRunParam && key == "dryRun"
 		if isKnown && strings.TrimSpace(values[0]) == "" { // handlers read that as false, as Docker's do
-			return errors.New("the parameter dryRun has no value, so nothing was done: want dryRun=true or dryRun=false")
+			return errors.New("the parameter dryRun has no value, so nothing was done: use dryRun=true or dryRun=false")
 		}
 		if !isKnown && asksForDryRun(key, values[0]) {
 			return refuseDryRun("parameter", key)

@@ -59,7 +59,7 @@ func listen(ctx context.Context, e Endpoint, c ListenConfig) (net.Listener, erro
 		return listenVsock(e.Address)
 	case "tcp":
 		if c.TLS == nil {
-			return nil, errors.New("tcp is served under mutual TLS only")
+			return nil, errors.New("a TCP listener requires mutual TLS")
 		}
 		l, err := (&net.ListenConfig{}).Listen(ctx, "tcp", e.Address)
 		if err != nil {

@@ -157,7 +157,7 @@ func (m *Mux) crossSite(r *http.Request, caller Principal) string {
 	// Docker's client names no host for the connections of buildx. No browser can send such a request.
 	isBuildx := r.Host == "" && r.Header.Get("Upgrade") == "h2c"
 	if !isBuildx && !isOwnName(r.Host, slices.Concat(m.hosts, further)) {
-		return fmt.Sprintf("host %q is not this node's", r.Host)
+		return fmt.Sprintf("host %q is not a name or address of this node", r.Host)
 	}
 	return ForeignPage(r, "https")
 }

@@ -20,7 +20,7 @@ func (r Route) refusal(caller Principal) string {
 	text := fmt.Sprintf("access denied: %s is %s, and only %s may %s",
 		cmp.Or(caller.Name, "the caller"), caller.Role, who, cmp.Or(r.Action(), "use "+r.Pattern))
 	if r.ForOperator != nil && strings.Contains(r.Pattern, "/exec") {
-		text += ". An operator may do so in services if added with: skep credentials add USER --role operator --exec"
+		text += ". To let an operator do so in the containers of services, run: skep credentials add USER --role operator --exec"
 	}
 	return text
 }
@@ -51,7 +51,7 @@ func actions() map[string]string {
 		"/auth":                    "log in to registries",
 		"/build":                   build,
 		"/build/prune":             "remove the build cache",
-		"/commit":                  "make an image of a container",
+		"/commit":                  "create an image from a container",
 		"/configs":                 "change configs",
 		"/containers":              "create, start, stop or change containers",
 		"/containers/{id}/archive": "copy files to or from containers",
@@ -77,7 +77,7 @@ func actions() map[string]string {
 		"/swarm/update":            "change the swarm's settings, tokens and keys",
 		"/volumes":                 "change volumes",
 
-		"/skep/addresses":              "change floating addresses",
+		"/skep/addresses":              "change floating IPs",
 		"/skep/audit":                  "read the audit log",
 		"/skep/audit/trim":             "trim the audit log",
 		"/skep/backup":                 "back up the swarm",
@@ -85,11 +85,11 @@ func actions() map[string]string {
 		"/skep/configs":                "change configs",
 		"/skep/exec":                   "open a terminal in the dashboard",
 		"/skep/format":                 "raise the format level",
-		"/skep/host-directories":       "create folders on nodes",
-		"/skep/host-paths":             "look at the files of nodes",
+		"/skep/host-directories":       "create directories on nodes",
+		"/skep/host-paths":             "inspect files on nodes",
 		"/skep/http":                   "configure the HTTP proxy",
 		"/skep/http/renew":             "renew certificates",
-		"/skep/migrate":                "move in from Docker",
+		"/skep/migrate":                "migrate from Docker",
 		"/skep/node-file":              "read or change node files",
 		"/skep/notifiers":              "see or change notifications",
 		"/skep/os":                     "manage a node's operating system",

@@ -17,7 +17,7 @@ import (
 func ServerTLS(server tls.Certificate, clientCA []byte) (*tls.Config, error) {
 	pool := x509.NewCertPool()
 	if !pool.AppendCertsFromPEM(clientCA) {
-		return nil, errors.New("client_ca: no certificate in it")
+		return nil, errors.New("client_ca: contains no certificate")
 	}
 	return &tls.Config{
 		MinVersion:   tls.VersionTLS13,

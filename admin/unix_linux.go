@@ -89,13 +89,13 @@ func checkReplaceable(ctx context.Context, path string) error {
 		return err
 	}
 	if info.Mode().Type() != os.ModeSocket {
-		return errors.New("there is something that is not a socket")
+		return errors.New("the path exists and is not a socket")
 	}
 	c, err := (&net.Dialer{}).DialContext(ctx, "unix", path)
 	switch {
 	case err == nil:
 		_ = c.Close()
-		return errors.New("another process listens there")
+		return errors.New("another process is already listening on this socket")
 	case errors.Is(err, unix.ECONNREFUSED):
 		return nil
 	}

@@ -16,13 +16,13 @@ func (b *VolumeBackup) Gap() (why, remedy string) {
 	case b == nil:
 		return "", ""
 	case b.Omits != "" || b.Flaw == object.FlawPartial:
-		path := cmp.Or(b.Omits, "a path that skep volume backups names")
+		path := cmp.Or(b.Omits, "a path that 'skep volume backups' shows")
 		return "the service has data outside the volume, in " + path,
-			"copy that data out of the container first, because it may go with it; then mount a volume with backups at its folder"
+			"copy that data out of the container first, because it may be deleted with the container; then mount a volume that is backed up at that directory"
 	case b.Flaw == object.FlawEmpty:
 		return "it is empty", "check that the volume is mounted where the service writes its data"
 	case b.Flaw == object.FlawTiny:
-		return "the dump is tiny beside the volume's files", "check that the dump command names the application's database"
+		return "the dump is very small compared with the volume's files", "check that the dump command names the application's database"
 	}
 	return "", ""
 }
@@ -35,5 +35,5 @@ func (b *VolumeBackup) HasGap() bool {
 
 // AcceptGap says how a user accepts a gap in the backups of a volume.
 func AcceptGap(volume string) string {
-	return "if nothing is missing, run skep volume backup --accept " + volume + ", which also holds for later backups"
+	return "if nothing is missing, run 'skep volume backup --accept " + volume + "', which also applies to later backups"
 }

@@ -6,7 +6,7 @@
 // The files are named after their features:
 //
 //   - http*.go: the HTTP proxy, with its routes, certificates and traffic.
-//   - volume*.go: the swarm's volumes as users see them, and the requests that change them. Nodes appear by name.
+//   - volume*.go: swarm volumes as users see them, and the requests that change them. Nodes appear by name.
 //   - stack*.go and release.go: Compose files, the plan that shows what a deploy would change, and the releases that
 //     carry it out.
 //   - product.go: the names and versions that the API reports.

@@ -182,7 +182,7 @@ func CheckUnused(engine string, list []SurveyedContainer, names ...string) error
 	for _, c := range list {
 		for _, name := range c.Volumes {
 			if slices.Contains(names, name) {
-				return fmt.Errorf("%s's container %s has volume %s: stop it, and run this again", engine, c.Name, name)
+				return fmt.Errorf("%s's container %s is using volume %s: stop the container, and run this command again", engine, c.Name, name)
 			}
 		}
 	}

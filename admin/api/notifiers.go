@@ -46,7 +46,7 @@ var notifierName = sync.OnceValue(func() *regexp.Regexp {
 // CheckNotifierName refuses an invalid name. The error does not repeat it, because it may be a URL.
 func CheckNotifierName(name string) error {
 	if !notifierName().MatchString(name) {
-		return errors.New("invalid name of a notifier: want up to 63 letters, digits, dots, dashes and underscores, beginning with a letter or digit")
+		return errors.New("invalid notifier name: must be up to 63 letters, digits, dots, dashes and underscores, starting with a letter or digit")
 	}
 	return nil
 }

@@ -20,7 +20,7 @@ import (
 const ReleaseLevel = 5
 
 // NoReleases says why a swarm that stores releases has none of a stack.
-const NoReleases = "there is no such stack, or neither skep stack deploy nor the dashboard has deployed it"
+const NoReleases = "there is no such stack, or it was not deployed with 'skep stack deploy' or the dashboard"
 
 // The values of [ReleaseRequest.ResolveImage], which are those of Docker's option.
 const (

@@ -156,7 +156,7 @@ type Verification struct {
 
 // ShrunkBackup says what it means that a volume's backup has shrunk.
 func ShrunkBackup(volume string) string {
-	return "it is empty, or a fraction of an earlier one. If that is right, run skep volume backup --accept " + volume
+	return "it is empty, or much smaller than an earlier backup. If that is expected, run 'skep volume backup --accept " + volume + "'"
 }
 
 // VolumeBackup is a snapshot in a repository.

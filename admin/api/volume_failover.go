@@ -35,7 +35,7 @@ func CopyHint(uncopied []string) string {
 
 // UncopiedWarning says that volumes with copies: 1 prevent the failover of a volume's tasks.
 func UncopiedWarning(volume string, uncopied []string) string {
-	return fmt.Sprintf("the tasks of volume %s do not fail over by themselves, because of copies: 1 on %s: to copy all their data, run %s",
+	return fmt.Sprintf("the tasks that use volume %s cannot fail over automatically, because 'copies: 1' is set on %s. To replicate all their data, run: %s",
 		volume, strings.Join(uncopied, " and "), CopyHint(uncopied))
 }
 

@@ -1,7 +1,7 @@
-// Package dockerraft reads what Docker's API does not return from the directory of a swarm manager:
-// the values of secrets, and the registry logins of services.
+// Package dockerraft reads the Raft data of a Docker Swarm manager from disk. A migration from Docker needs
+// the values of secrets and the registry logins of services, which Docker's API does not return.
 //
-// It only reads, also while the daemon runs. Records that are cut off or have a former key are
+// It never writes, and works while dockerd is running. Records that are truncated or encrypted with an old key are
 // skipped, so the caller must check that it got what it needs.
 package dockerraft
 
@@ -68,7 +68,7 @@ func eachFile(dir fs.FS, pattern string, read func([]byte)) error {
 func logKeys(file []byte, unlockKey string) (keys []*[32]byte, err error) {
 	block, _ := pem.Decode(file)
 	if block == nil {
-		return nil, errors.New("swarm-node.key is not in PEM")
+		return nil, errors.New("swarm-node.key is not in PEM format")
 	}
 	var outer []*[32]byte
 	if key, _ := base64.RawStdEncoding.DecodeString(strings.TrimPrefix(unlockKey, "SWMKEY-1-")); len(key) == 32 {
@@ -81,7 +81,7 @@ func logKeys(file []byte, unlockKey string) (keys []*[32]byte, err error) {
 		}
 	}
 	if len(keys) == 0 {
-		return nil, errors.New("the key of the Raft log does not open: the unlock key has just changed, or the swarm is in FIPS mode, which is not supported")
+		return nil, errors.New("cannot decrypt the key of Docker's Raft log: the unlock key has just changed, or the swarm is in FIPS mode, which is not supported")
 	}
 	return keys, nil
 }

@@ -81,9 +81,9 @@ func Network(req network.CreateRequest, o Objects) (string, error) {
 func bridge(options map[string]string, subnets []network.IPAMConfig) string {
 	switch {
 	case options["com.docker.network.bridge.name"] != "":
-		return "the name of a bridge"
+		return "setting the name of a bridge"
 	case options["com.docker.network.host_ipv4"]+options["com.docker.network.host_ipv6"] != "":
-		return "a source address"
+		return "setting a network's source address"
 	case slices.ContainsFunc(subnets, func(c network.IPAMConfig) bool { return c.Subnet.IsValid() && !private(c.Subnet) }):
 		return "a subnet that is not private"
 	}

@@ -1,8 +1,8 @@
-// Package rights decides whether a request gives access to a node's machine, which is for admins.
+// Package rights decides whether a request would give access to a node's host system, which only admins may have.
 //
-// The decision is about what a container gets, and not about the words of the request: a name of a
-// volume or a network is followed to its object, which an admin may have made. Each function
-// returns the first thing that gives access, in words for an error, or "" if there is none.
+// The request alone is not enough to decide: a volume name may refer to a volume that an admin created
+// with a bind mount. So the names of volumes and networks are resolved to their objects. Each function
+// returns a description of the first option that gives access, for use in an error, or "" if there is none.
 //
 // The package does no I/O. The caller provides the objects, and compares roles.
 package rights
@@ -119,7 +119,7 @@ func privileges(h *container.HostConfig) string {
 	case slices.ContainsFunc(h.SecurityOpt, func(o string) bool { return !strings.HasPrefix(o, "no-new-privileges") }):
 		return securityOpt
 	case syspaths.Without(h.MaskedPaths, syspaths.MaskedPaths()) || syspaths.Without(h.ReadonlyPaths, syspaths.ReadonlyPaths()):
-		return "a choice of masked paths"
+		return "unmasking system paths"
 	case logconfig.ChoosesReceiver(h.LogConfig.Config):
 		return logAddress
 	}

@@ -228,7 +228,7 @@ func TestContainer_MayReadTheTimeZoneAndIsToldWhichMountItMayNot(t *testing.T) {
 		zone + `,"ReadOnly":true}]}`: "",
 
 		`{"Binds":["/etc/localtime:/z:ro","/srv:/s:ro"]}`:      "mount of /srv",
-		`{"Binds":["/etc/localtime:/z"]}`:                      "/etc/localtime, unless it has ro",
+		`{"Binds":["/etc/localtime:/z"]}`:                      "/etc/localtime, unless ro is its only option",
 		`{"Binds":["/etc/localtime:/z:ro,shared"]}`:            "/etc/localtime",
 		`{"Binds":["/usr/share/zoneinfo/../../../etc:/z:ro"]}`: "../etc",
 		zone + `}]}`: "/etc/localtime",

@@ -37,7 +37,7 @@ func readsZone(m mount.Mount) bool {
 // allowed.
 func hostPath(source string) string {
 	if isZoneFile(source) {
-		return "the mount of " + source + ", unless it has ro and no other option,"
+		return "the mount of " + source + ", unless ro is its only option,"
 	}
 	return "the mount of " + source
 }

@@ -15,16 +15,16 @@ func dataRoutes() map[string]route {
 	return map[string]route{
 		// Volumes
 		"GET /skep/volumes": {
-			summary: "List the swarm's volumes",
+			summary: "List swarm volumes",
 			params:  params{text("measure", "With any value, measure the volumes now. An unknown size is then -1.")},
 			returns: jsonOf[[]api.Volume](),
 		},
 		"GET /skep/volumes/{name}": {
-			summary: "Show a volume of the swarm",
+			summary: "Show a swarm volume",
 			returns: jsonOf[api.Volume](),
 		},
 		"POST /skep/volumes/{name}/adopt": {
-			summary: "Make a local volume a volume of the swarm",
+			summary: "Convert a local volume to a swarm volume",
 			takes:   jsonOf[api.AdoptRequest](),
 			returns: jsonOf[api.Volume](),
 		},
@@ -34,12 +34,12 @@ func dataRoutes() map[string]route {
 			returns: jsonOf[api.Volume](),
 		},
 		"POST /skep/volumes/{name}/fill": {
-			summary: "Record how far the copy of a volume's first files has come",
+			summary: "Record the progress of copying a volume's initial files",
 			takes:   jsonOf[api.FillRequest](),
 			returns: jsonOf[api.Volume](),
 		},
 		"POST /skep/volumes/{name}/move": {
-			summary: "Begin to move a volume to another node",
+			summary: "Start moving a volume to another node",
 			takes:   jsonOf[api.MoveRequest](),
 			returns: jsonOf[api.Volume](),
 		},
@@ -50,8 +50,8 @@ func dataRoutes() map[string]route {
 		"GET /skep/volumes/{name}/promotions": {
 			summary: "Propose which copy or backup becomes a volume's data",
 			params: params{
-				text("node", "The node that is to have the volume."),
-				text("data", "The ID of the data that is to replace the volume's."),
+				text("node", "The volume's new home node."),
+				text("data", "The ID of the copy that should replace the volume's data."),
 				text("empty", "With any value, propose to start without data."),
 				text("group", "With any value, plan for the volume's whole group, and consider backups."),
 			},
@@ -72,22 +72,22 @@ func dataRoutes() map[string]route {
 			returns: jsonOf[api.Piece](),
 		},
 		"POST /skep/volumes/{name}/backup": {
-			summary: "Begin a backup of a volume",
+			summary: "Start a backup of a volume",
 			takes:   optional(jsonOf[api.BackupRequest]()),
 			returns: jsonOf[api.Volume](),
 		},
 		"GET /skep/volumes/{name}/backups": {
 			summary: "List a volume's backups",
-			params:  params{text("from", "The secret of another target than the volume's.")},
+			params:  params{text("from", "The secret of a backup target to use instead of the volume's own.")},
 			returns: jsonOf[[]api.VolumeBackup](),
 		},
 		"POST /skep/volumes/{name}/verify": {
-			summary: "Begin to verify a volume's backup",
+			summary: "Start verifying a volume's backup",
 			takes:   jsonOf[api.VerifyRequest](),
 			returns: jsonOf[api.Volume](),
 		},
 		"POST /skep/volumes/{name}/restore": {
-			summary: "Begin to restore a volume from a backup",
+			summary: "Start restoring a volume from a backup",
 			takes:   jsonOf[api.RestoreRequest](),
 			returns: jsonOf[api.VolumeRestore](),
 		},
@@ -96,7 +96,7 @@ func dataRoutes() map[string]route {
 			returns: jsonOf[api.Pieces](),
 		},
 		"GET /skep/volume-holders": {
-			summary: "List the nodes that have local volumes of some names",
+			summary: "List the nodes that have local volumes with the given names",
 			params:  params{list("name", "The names of the volumes.")},
 			returns: jsonOf[api.VolumeHolders](),
 		},
@@ -111,7 +111,7 @@ func dataRoutes() map[string]route {
 		"PUT /skep/volume-files": {
 			summary: "Write files to a volume",
 			details: lateError,
-			params:  params{home, volume, filePath, boolean("fill", "Store a project's folder as the volume's first files, and ignore path.")},
+			params:  params{home, volume, filePath, boolean("fill", "Store a project's directory as the volume's initial files, and ignore path.")},
 			takes:   tarArchive,
 			returns: jsonOf[api.VolumeWritten](),
 		},
@@ -121,13 +121,13 @@ func dataRoutes() map[string]route {
 			returns: jsonOf[container.PathStat](),
 		},
 		"PUT /skep/volume-files/take": {
-			summary: "Fill a volume from a folder of its node",
+			summary: "Fill a volume from a directory on its node",
 			details: lateError,
-			params:  params{home, volume, required(text("from", "The folder's absolute path."))},
+			params:  params{home, volume, required(text("from", "The directory's absolute path."))},
 			returns: jsonOf[api.VolumeWritten](),
 		},
 		"POST /skep/volume-files/compare": {
-			summary: "Compare a volume with a project's folder",
+			summary: "Compare a volume with a project's directory",
 			params:  params{home, volume},
 			takes:   jsonOf[filetree.Question](),
 			returns: jsonOf[filetree.State](),
@@ -184,7 +184,7 @@ func dataRoutes() map[string]route {
 			returns: jsonOf[[]backup.TargetStatus](),
 		},
 		"POST /skep/backups/{name}/now": {
-			summary: "Begin a backup of the swarm to a target",
+			summary: "Start a backup of the swarm to a target",
 			returns: jsonOf[[]backup.TargetStatus](),
 		},
 		"POST /skep/restore": {
@@ -199,7 +199,7 @@ func dataRoutes() map[string]route {
 			returns: streamOf[backup.Step](jsonType),
 		},
 		"POST /skep/restore/rehearsal": {
-			summary: "Rehearse a restore from a target on this node",
+			summary: "Run a restore test from a target on this node",
 			params:  slices.Concat(fromTarget, restoreOptions, params{targetSecret}),
 			returns: streamOf[backup.Step](jsonType),
 		},

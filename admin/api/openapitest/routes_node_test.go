@@ -24,7 +24,7 @@ func nodeRoutes() map[string]route {
 			returns: jsonOf[api.AccessReply](),
 		},
 		"POST /skep/users/authority": {
-			summary: "Return the certificate of the users' authority, which is created if it is missing",
+			summary: "Return the certificate of the users' CA, which is created if it is missing",
 			returns: jsonOf[string](),
 		},
 		"GET /skep/revocations": {
@@ -57,7 +57,7 @@ func nodeRoutes() map[string]route {
 		},
 		"POST /skep/node-file": {
 			summary: "Change a node file",
-			details: "The change is on trial: the node goes back to its former file unless `POST /skep/node-file/confirm` follows in time.",
+			details: "The change is on trial: the node reverts to its previous file unless `POST /skep/node-file/confirm` follows in time.",
 			params:  params{node},
 			takes:   jsonOf[api.NodeFileChange](),
 			returns: jsonOf[api.NodeFilePlan](),
@@ -174,7 +174,7 @@ func nodeRoutes() map[string]route {
 				node,
 				list("volume", "The volumes to describe."),
 				text("remote", "If present, leave Docker out."),
-				text("firewall", "If present, try the machine's firewall."),
+				text("firewall", "If present, test the machine's firewall."),
 			},
 			returns: jsonOf[api.MigrateSurvey](),
 		},
@@ -203,7 +203,7 @@ func nodeRoutes() map[string]route {
 			takes:   binary,
 		},
 		"POST /skep/migrate/probe": {
-			summary: "Try TCP connections from a machine or its containers",
+			summary: "Test TCP connections from a machine or its containers",
 			params:  params{node},
 			takes:   jsonOf[api.MigrateProbe](),
 			returns: jsonOf[api.MigrateProbed](),

@@ -22,20 +22,20 @@ func serviceRoutes() map[string]route {
 			returns: plainText,
 		},
 		"GET /skep/problems": {
-			summary: "List the problems that nobody has accepted",
+			summary: "List the problems that have not been acknowledged",
 			returns: jsonOf[[]problems.Problem](),
 		},
 		"GET /skep/problems/accepted": {
-			summary: "List the accepted problems",
+			summary: "List the acknowledged problems",
 			returns: jsonOf[[]problems.Accepted](),
 		},
 		"POST /skep/problems/accepted": {
-			summary: "Accept a warning",
+			summary: "Acknowledge a warning",
 			takes:   jsonOf[problems.AcceptRequest](),
 			returns: jsonOf[problems.Accepted](),
 		},
 		"DELETE /skep/problems/accepted/{problem}": {
-			summary: "End the acceptance of a problem",
+			summary: "Remove the acknowledgement of a problem",
 			returns: jsonOf[problems.Accepted](),
 		},
 		"GET /skep/overview": {
@@ -44,11 +44,11 @@ func serviceRoutes() map[string]route {
 			returns: streamOf[overview.Tables](eventsType),
 		},
 		"GET /skep/if-lost": {
-			summary: "Say for each node what would happen if it were lost now",
+			summary: "Simulate the loss of each node",
 			returns: jsonOf[[]api.NodeLoss](),
 		},
 		"GET /skep/nodes/{id}/if-lost": {
-			summary: "Say what would happen if a node were lost now",
+			summary: "Simulate the loss of a node",
 			returns: jsonOf[api.NodeLoss](),
 		},
 		"GET /skep/history/usage": {
@@ -86,7 +86,7 @@ func serviceRoutes() map[string]route {
 			returns: jsonOf[[]api.Deletion](),
 		},
 		"GET /skep/ports": {
-			summary: "List the ports that answer at public addresses",
+			summary: "List the ports that are open on public addresses",
 			returns: jsonOf[api.Ports](),
 		},
 		"GET /skep/containers": {
@@ -128,7 +128,7 @@ func serviceRoutes() map[string]route {
 			takes:   jsonOf[swarm.ServiceSpec](),
 		},
 		"GET /skep/services/{id}/history": {
-			summary: "Show a service's tasks that have ended, by task ID",
+			summary: "Show a service's tasks that have stopped, by task ID",
 			returns: jsonOf[map[string]overview.Task](),
 		},
 		"GET /skep/services/{id}/usage": {
@@ -136,18 +136,18 @@ func serviceRoutes() map[string]route {
 			returns: jsonOf[api.Usages](),
 		},
 		"POST /skep/services/{id}/rebalance": {
-			summary: "Begin one move that spreads a service's tasks",
+			summary: "Move one task to rebalance a service",
 			params:  params{boolean("detach", "Let the leader make all moves.")},
 			returns: jsonOf[api.Rebalancing](),
 		},
 		"POST /skep/configs/{id}/replace": {
-			summary: "Give a config's name other data",
+			summary: "Replace a config's data, keeping its name",
 			details: "No service is changed.",
 			takes:   jsonOf[struct{ Data []byte }](),
 			returns: jsonOf[swarm.ConfigCreateResponse](),
 		},
 		"POST /skep/secrets/{id}/replace": {
-			summary: "Give a secret's name other data",
+			summary: "Replace a secret's data, keeping its name",
 			details: "No service is changed.",
 			takes:   jsonOf[struct{ Data []byte }](),
 			returns: jsonOf[swarm.SecretCreateResponse](),
@@ -174,7 +174,7 @@ func serviceRoutes() map[string]route {
 			returns: jsonOf[api.StackPlan](),
 		},
 		"POST /skep/stacks/{name}/deploy": {
-			summary: "Begin a release from a Compose file",
+			summary: "Start a release from a Compose file",
 			takes:   jsonOf[api.StackRequest](),
 			returns: jsonOf[api.ReleaseReply](),
 		},
@@ -184,7 +184,7 @@ func serviceRoutes() map[string]route {
 			returns: jsonOf[api.History](),
 		},
 		"POST /skep/stacks/{name}/releases": {
-			summary: "Begin a release from the specs of services",
+			summary: "Start a release from the specs of services",
 			takes:   jsonOf[api.ReleaseRequest](),
 			returns: jsonOf[api.ReleaseReply](),
 		},
@@ -194,7 +194,7 @@ func serviceRoutes() map[string]route {
 			returns: jsonOf[api.ReleaseReply](),
 		},
 		"POST /skep/stacks/{name}/compare": {
-			summary: "Compare a checkout with a folder that the stack mounts",
+			summary: "Compare a checkout with a directory that the stack mounts",
 			takes:   jsonOf[api.FolderComparison](),
 			returns: jsonOf[filetree.State](),
 		},
@@ -225,7 +225,7 @@ func serviceRoutes() map[string]route {
 			returns: jsonOf[api.HTTPStatus](),
 		},
 		"GET /skep/http/ca": {
-			summary: "Show the root certificate of the swarm's own authority for sites",
+			summary: "Show the root certificate of the swarm's internal CA for sites",
 			returns: jsonOf[api.HTTPRoot](),
 		},
 		"POST /skep/http/enable": {
@@ -238,12 +238,12 @@ func serviceRoutes() map[string]route {
 			returns: jsonOf[struct{}](),
 		},
 		"POST /skep/http/renew": {
-			summary: "Begin to renew certificates",
+			summary: "Start renewing certificates",
 			takes:   jsonOf[api.Renewal](),
 			returns: jsonOf[[]api.Renewing](),
 		},
 		"POST /skep/http/dns/add": {
-			summary: "Try a DNS provider, and store it",
+			summary: "Test a DNS provider, and store it",
 			takes:   jsonOf[api.NewDNSProvider](),
 			returns: jsonOf[api.DNSProvider](),
 		},
@@ -272,15 +272,15 @@ func serviceRoutes() map[string]route {
 			returns: jsonOf[[]api.HTTPRequest](),
 		},
 		"GET /skep/addresses": {
-			summary: "List the floating addresses",
+			summary: "List the floating IPs",
 			returns: jsonOf[[]api.Address](),
 		},
 		"POST /skep/addresses": {
-			summary: "Add a floating address",
+			summary: "Add a floating IP",
 			takes:   jsonOf[api.NewAddress](),
 			returns: jsonOf[api.Address](),
 		},
-		"DELETE /skep/addresses/{address}": {summary: "Remove a floating address"},
+		"DELETE /skep/addresses/{address}": {summary: "Remove a floating IP"},
 		"GET /skep/networks": {
 			summary: "Show the state of this node's part of the swarm's networks",
 			returns: jsonOf[object.NetworkHealth](),

@@ -12,13 +12,13 @@ import (
 // Details that several routes share.
 const (
 	onImage   = "The status is 501 unless the node runs the OS image."
-	lateError = "An error after the response has begun is in its body, with status 200."
+	lateError = "An error after the response has started is in its body, with status 200."
 )
 
 // Parameters that several routes share.
 var (
 	node         = text("node", "The name or ID of a node, to which a manager forwards the request.")
-	home         = text("node", "The name or ID of a node. The default is the home of a volume of the swarm, or else this node.")
+	home         = text("node", "The name or ID of a node. The default is the home node of a swarm volume, or else this node.")
 	volume       = required(text("volume", "The volume's name."))
 	filePath     = text("path", "A path in the volume.")
 	image        = required(text("image", "The image's name."))
