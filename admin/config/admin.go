@@ -99,7 +99,7 @@ func (d *decoder) groups(n *yaml.Node, key string) map[uint32]string {
 		at := clip(join(key, k.Value))
 		gid, err := strconv.ParseUint(k.Value, 10, 32)
 		if err != nil {
-			d.add(k, at, "%q; want the number of a group", clip(k.Value))
+			d.add(k, at, "%q; want a numeric group ID", clip(k.Value))
 			return
 		}
 		var role string

@@ -20,7 +20,7 @@ func (d *decoder) check(c *Config) {
 			d.add(d.nodes[key+".host"], key+".host", "%q is listed twice", r.Host)
 		}
 		if r.Insecure && r.CA != "" {
-			d.add(d.nodes[key+".insecure"], key+".insecure", "given together with ca; want one of them")
+			d.add(d.nodes[key+".insecure"], key+".insecure", "cannot be combined with ca; set only one of them")
 		}
 		hosts[r.Host] = true
 	}
@@ -29,7 +29,7 @@ func (d *decoder) check(c *Config) {
 
 func (d *decoder) checkSwarm(s *Swarm) {
 	if s.Init != nil && s.Join != nil {
-		d.add(d.nodes["swarm.join"], "swarm.join", "given together with swarm.init; want one of them")
+		d.add(d.nodes["swarm.join"], "swarm.join", "cannot be combined with swarm.init; set only one of them")
 	}
 	if j := s.Join; j != nil {
 		if j.Token == "" && !d.has("swarm.join.token") && !d.has("swarm.join.token_file") {
@@ -54,7 +54,7 @@ func (d *decoder) checkSwarm(s *Swarm) {
 			d.add(d.nodes[key], key, "subnets of size %d do not fit in %s", p.Size, p.Base)
 		}
 		if first := s.Init.AddressPool[0].Size; p.Size != first {
-			d.add(d.nodes[key], key, "subnets of size %d, those before of %d: a swarm's are all of one size", p.Size, first)
+			d.add(d.nodes[key], key, "has subnets of size %d, but the first pool has %d; all pools must use the same size", p.Size, first)
 		}
 		for _, q := range s.Init.AddressPool[:i] {
 			if q.Base.IsValid() && q.Base.Overlaps(p.Base) {
@@ -79,13 +79,13 @@ func (d *decoder) checkAdmin(a *Admin) {
 	for _, l := range a.Listen {
 		if l.Network == "tcp" && a.TLS.ClientCA == "" && !d.has("admin.tls.client_ca") {
 			d.add(d.nodes["admin.listen"], "admin.listen",
-				"tcp://%s without admin.tls.client_ca; tcp is served under mutual TLS only", l.Address)
+				"tcp://%s without admin.tls.client_ca; a TCP listener requires mutual TLS", l.Address)
 		}
 	}
 	if (a.TLS.Cert == "") != (a.TLS.Key == "") && d.has("admin.tls.cert") != d.has("admin.tls.key") {
-		d.add(d.nodes["admin.tls"], "admin.tls", "cert and key go together")
+		d.add(d.nodes["admin.tls"], "admin.tls", "cert and key must be set together")
 	}
 	if d.has("admin.tls.server_ca") && d.has("admin.tls.cert") {
-		d.add(d.nodes["admin.tls.server_ca"], "admin.tls.server_ca", "given together with cert; want one of them")
+		d.add(d.nodes["admin.tls.server_ca"], "admin.tls.server_ca", "cannot be combined with cert; set only one of them")
 	}
 }

@@ -2,14 +2,14 @@
 // validation.
 //
 // [Parse] reports all problems of a file at once, each with its line, its column and the
-// values that are valid. A node can try to start with every file that Parse accepts. Parse
+// values that are valid. Any file that Parse accepts is complete enough to start a node with. Parse
 // rejects hostile files (too large, with aliases, nested deeply) quickly.
 //
-// Each key is declared once, as a [field]: how it is read and shown, when a change of it takes
+// Each key is declared once, as a [field]: how it is read and shown, when a change to it takes
 // effect, and its row in the manual.
 //
-// The package does not examine the machine. Whether a path or an interface exists is found
-// out when the node starts.
+// The package does not examine the machine. Whether a path or an interface exists is
+// checked when the node starts.
 package config
 
 import (

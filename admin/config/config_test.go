@@ -155,30 +155,30 @@ f:9:18: swarm.init.cert_expiry: 5m is too short; want at least 1h0m0s
 f:10:15: swarm.init.autolock: is a string; want true or false
 f:11:27: swarm.init.address_pool[0].base: "10.20.0.1/16"; want an IPv4 range such as 10.20.0.0/16
 f:11:42: swarm.init.address_pool[1]: subnets of size 4 do not fit in 10.0.0.0/8
-f:11:42: swarm.init.address_pool[1]: subnets of size 4, those before of 24: a swarm's are all of one size
+f:11:42: swarm.init.address_pool[1]: has subnets of size 4, but the first pool has 24; all pools must use the same size
 f:11:71: swarm.init.address_pool[2]: base is missing
-f:12:9: swarm.join: given together with swarm.init; want one of them
+f:12:9: swarm.join: cannot be combined with swarm.init; set only one of them
 f:12:9: swarm.join: token_file is missing
 f:12:21: swarm.join.managers[0]: "nowhere"; want HOST:PORT
 f:13:14: log.level: "loud"; want debug, info, warn, error
-f:14:1: log: given twice; the first is in line 13`,
+f:14:1: log: duplicate key; first set on line 13`,
 		},
-		{"tcp without tls", "admin: {listen: [tcp://:2376]}", `f:1:17: admin.listen: tcp://:2376 without admin.tls.client_ca; tcp is served under mutual TLS only`},
+		{"tcp without tls", "admin: {listen: [tcp://:2376]}", `f:1:17: admin.listen: tcp://:2376 without admin.tls.client_ca; a TCP listener requires mutual TLS`},
 		{"bad listeners", "admin:\n  listen: [http://x, unix://rel, vsock://2375, tcp://x]\n", `f:2:12: admin.listen[0]: "http://x"; want unix:///PATH, vsock://:PORT or tcp://ADDRESS:PORT
 f:2:22: admin.listen[1]: "unix://rel"; want unix:///PATH, vsock://:PORT or tcp://ADDRESS:PORT
 f:2:34: admin.listen[2]: "vsock://2375"; want unix:///PATH, vsock://:PORT or tcp://ADDRESS:PORT
 f:2:48: admin.listen[3]: "tcp://x"; want unix:///PATH, vsock://:PORT or tcp://ADDRESS:PORT`},
 		{"no listener", "admin: {listen: []}", `f:1:17: admin.listen: is empty; want at least one address`},
-		{"half a pair", "admin: {tls: {cert: /c}}", `f:1:14: admin.tls: cert and key go together`},
+		{"half a pair", "admin: {tls: {cert: /c}}", `f:1:14: admin.tls: cert and key must be set together`},
 		{"certificate and authority", "admin: {hosts: [a_b], tls: {cert: /c, key: /k, server_ca: /s}}", `f:1:17: admin.hosts[0]: "a_b"; want a host name or an address
-f:1:59: admin.tls.server_ca: given together with cert; want one of them`},
-		{"roles", "admin: {groups: {x: admin, 5: king, 6: }}", `f:1:18: admin.groups.x: "x"; want the number of a group
+f:1:59: admin.tls.server_ca: cannot be combined with cert; set only one of them`},
+		{"roles", "admin: {groups: {x: admin, 5: king, 6: }}", `f:1:18: admin.groups.x: "x"; want a numeric group ID
 f:1:31: admin.groups.5: "king"; want viewer, operator, admin
 f:1:40: admin.groups.6: is empty; want viewer, operator, admin`},
 		{"registry", "registries:\n- {mirrors: [ftp://x, 'https://u:p@h'], insecure: true, ca: /x}\n- {host: a.b, auth: {username: u}}\n- {host: a.b}\n", `f:2:3: registries[0]: host is missing
 f:2:14: registries[0].mirrors[0]: "ftp://x"; want https://HOST
 f:2:23: registries[0].mirrors[1]: "https://u:p@h"; want https://HOST
-f:2:51: registries[0].insecure: given together with ca; want one of them
+f:2:51: registries[0].insecure: cannot be combined with ca; set only one of them
 f:3:21: registries[1].auth: incomplete; want username and password_file
 f:4:10: registries[2].host: "a.b" is listed twice`},
 		{"helper", "registries:\n- {host: a.b, auth: {helper: ../sh}}\n- {host: c.d, auth: {helper: gcr, username: u}}\n", `f:2:21: registries[0].auth: incomplete; want username and password_file
@@ -188,10 +188,10 @@ f:3:21: registries[1].auth: has two logins; want either helper, or username and 
 f:4:39: network.interfaces[1].addresses[0]: "10.0.0.1"; want an address with its prefix such as 10.0.0.1/24
 f:6:5: network.interfaces[3]: matches the same interface as an earlier item`},
 		{"made interfaces", "network:\n  interfaces:\n  - {match: {name: eth0}, vlan: {id: 5, on: eth0}}\n  - {vlan: {}}\n  - {bond: {}}\n  - {bond: {of: [eth1], mode: fast}}\n  - {vlan: {id: 4095, on: eth0}}\n", `f:3:5: network.interfaces[0]: match, vlan and bond exclude each other; want one of them
-f:4:5: network.interfaces[1].vlan: id is missing; want that of the VLAN
-f:4:5: network.interfaces[1].vlan: on is missing; want the name of the interface that it comes by
-f:5:5: network.interfaces[2].bond: of is missing; want the names of interfaces
-f:6:5: network.interfaces[3]: an earlier item has the name bond0, too; give this one another
+f:4:5: network.interfaces[1].vlan: id is missing; want the VLAN ID
+f:4:5: network.interfaces[1].vlan: the key 'on' is missing; want the name of the VLAN's parent interface
+f:5:5: network.interfaces[2].bond: the key 'of' is missing; want the names of the interfaces in the bond
+f:6:5: network.interfaces[3]: an earlier item already has the name bond0; choose a different name
 f:6:31: network.interfaces[3].bond.mode: "fast"; want one of balance-rr, active-backup, balance-xor, broadcast, 802.3ad, balance-tlb, balance-alb
 f:7:17: network.interfaces[4].vlan.id: 4095; want a number from 1 to 4094`},
 		{"types", "hostname: 5\nswarm: [x]\nimages: {preload: /x}\nswarm.listen: x\nregistries: {}\n", `f:1:11: hostname: is a number; want a host name (put it in quotes)
@@ -200,14 +200,14 @@ f:3:19: images.preload: is a string; want a list
 f:4:1: swarm.listen: unknown key; want one of hostname, data_dir, swarm, admin, registries, images, containers, pool, network, os, log, history, proxy, authorities, sysctls, modules, disks, encryption, unlock, install, metadata
 f:5:13: registries: is a mapping; want a list`},
 		{"labels", "swarm: {labels: {a: 1, 'b c': x, d: [1]}}", `f:1:21: swarm.labels.a: is a number; want a string (put it in quotes)
-f:1:24: swarm.labels.b c: a label's name is not empty and has neither spaces nor =
+f:1:24: swarm.labels.b c: a label name must not be empty or contain spaces or =
 f:1:37: swarm.labels.d: is a list; want a string (put it in quotes)`},
-		{"token twice", "swarm: {join: {token: /t, token_file: /t, managers: ['h:1']}}", `f:1:39: swarm.join.token_file: given together with token; want one of them`},
+		{"token twice", "swarm: {join: {token: /t, token_file: /t, managers: ['h:1']}}", `f:1:39: swarm.join.token_file: cannot be combined with token; set only one of them`},
 		{"no managers", "swarm: {join: {token: /t}}", `f:1:15: swarm.join: managers is missing; want at least one HOST:PORT`},
 		{"alias", "a: &a [1]\nb: *a\n", `f:1:4: anchors and aliases are not allowed; write the value out`},
 		{"tag", "hostname: !!str x", `f:1:11: tags are not allowed; write the plain value`},
 		{"merge", "<<: {hostname: x}", `f:1:1: <<: unknown key; want one of hostname, data_dir, swarm, admin, registries, images, containers, pool, network, os, log, history, proxy, authorities, sysctls, modules, disks, encryption, unlock, install, metadata`},
-		{"second document", "hostname: a\n---\nhostname: b\n", `f:2:1: a second document; want one`},
+		{"second document", "hostname: a\n---\nhostname: b\n", `f:2:1: found a second YAML document; the file must have only one`},
 		{"not yaml", "hostname: a\n  b: [", `f:2:1: not YAML: mapping values are not allowed in this context`},
 		{"scalar", "hello", `f:1:1: is a string; want a mapping (key: value)`},
 		{"odd key", "? [a]\n: b\n", `f:1:3: a key is a list; want a string`},

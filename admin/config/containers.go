@@ -41,7 +41,7 @@ type ContainerLog struct {
 }
 
 func (d *decoder) containers(c *Containers) value {
-	const wantSubnet = "an IPv4 range from /8 to /29, such as 172.30.0.0/16; the node has its first address and can have no other"
+	const wantSubnet = "an IPv4 range from /8 to /29, such as 172.30.0.0/16; the node always takes the first address of the range"
 	// dockerd's bip has the gateway's address in place of the subnet's.
 	isSubnet := func(p netip.Prefix) bool {
 		first := p.Masked().Addr()
@@ -102,7 +102,7 @@ func (d *decoder) containerDNS(c *ContainerDNS) value {
 		{
 			name: "servers", form: "[address]", byDefault: "same as the machine",
 			help:  "`dns`: DNS servers. Each container picks up a change the next time it starts.",
-			value: d.strs("an IP address that containers reach, so none of the loopback", &c.Servers, isServer),
+			value: d.strs("an IP address that containers can reach, not a loopback address", &c.Servers, isServer),
 		},
 		{
 			name: "search", form: "[domain]", byDefault: "same as the machine",
@@ -135,7 +135,7 @@ func (d *decoder) containerLog(l *ContainerLog) value {
 			l.Driver = cmp.Or(l.Driver, logconfig.JSONFile)
 		}
 		if l.Driver == logconfig.None && len(l.Options) > 0 {
-			d.add(n, key, "the driver none has no options")
+			d.add(n, key, "the log driver none accepts no options")
 		} else if _, err := logconfig.Parse(l.Driver, l.Options); err != nil {
 			d.add(cmp.Or(d.nodes[key+".options"], n), key, "%s", strings.ReplaceAll(err.Error(), "\n", "; "))
 		}
@@ -152,10 +152,10 @@ func (d *decoder) ulimits(n *yaml.Node, key string) map[string]string {
 	for name, value := range all {
 		_, err := units.ParseUlimit(name + "=" + value)
 		if _, is := errors.AsType[*strconv.NumError](err); is {
-			err = fmt.Errorf("%q is no number", value)
+			err = fmt.Errorf("%q is not a number", value)
 		}
 		if err != nil {
-			d.add(d.nodes[join(key, name)], clip(join(key, name)), `%s; want a limit as for docker run --ulimit, such as nofile: "1024:4096", or -1 for none`, clip(err.Error()))
+			d.add(d.nodes[join(key, name)], clip(join(key, name)), `%s; want a limit as for 'docker run --ulimit', such as nofile: "1024:4096", or -1 for none`, clip(err.Error()))
 		}
 	}
 	return all
@@ -166,7 +166,7 @@ func (d *decoder) settings(n *yaml.Node, key string) (all map[string]string) {
 	d.pairs(n, key, func(k, v *yaml.Node) {
 		at := clip(join(key, k.Value))
 		if v.Kind != yaml.ScalarNode || null(v) {
-			d.add(v, at, "is %s; want a text or a number", kind(v))
+			d.add(v, at, "is %s; want a string or a number", kind(v))
 			return
 		}
 		d.nodes[join(key, k.Value)] = v

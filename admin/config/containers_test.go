@@ -12,7 +12,7 @@ func TestContainers_AreChecked(t *testing.T) {
 	for keys, want := range map[string]string{
 		"subnet: 172.30.0.0/16":                          "",
 		"subnet: 172.30.0.1/24":                          "",
-		"subnet: 172.30.0.9/24":                          "the node has its first address",
+		"subnet: 172.30.0.9/24":                          "the node always takes the first address",
 		"subnet: 172.30.0.0/30":                          "from /8 to /29",
 		"subnet: 127.0.0.0/16":                           "want an IPv4 range",
 		"subnet: 'fd00::/64'":                            "want an IPv4 range",
@@ -21,7 +21,7 @@ func TestContainers_AreChecked(t *testing.T) {
 		"address_pools: [{base: }]":                      "base is missing",
 		"address_pools: [{base: 10.9.0.0/24, size: 16}]": "do not fit",
 		"dns: {servers: [10.0.0.1], search: [.]}":        "",
-		"dns: {servers: [127.0.0.53]}":                   "that containers reach",
+		"dns: {servers: [127.0.0.53]}":                   "that containers can reach",
 		`dns: {options: ["a\nnameserver 10.0.0.1"]}`:     "one option",
 		"ulimits: {nofile: 1024, core: '-1:-1'}":         "",
 		"ulimits: {nofile: 1024:4096}":                   "",
@@ -32,7 +32,7 @@ func TestContainers_AreChecked(t *testing.T) {
 		"log: {options: {max-file: 3, max-size: 1m}}":    "",
 		"log: {driver: awslogs}":                         "want ",
 		"log: {driver: gelf}":                            "gelf-address",
-		"log: {driver: none, options: {max-file: 1}}":    "has no options",
+		"log: {driver: none, options: {max-file: 1}}":    "accepts no options",
 		"log: {options: {max-size: much}}":               "invalid log opt max-size",
 	} {
 		c, err := config.Parse([]byte("containers: {"+keys+"}"), "swarm.yaml")

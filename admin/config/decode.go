@@ -116,7 +116,7 @@ func (d *decoder) document(b []byte) *yaml.Node {
 		d.syntax(b, err)
 		return nil
 	default:
-		d.add(&second, "", "a second document; want one")
+		d.add(&second, "", "found a second YAML document; the file must have only one")
 		return nil
 	}
 	if len(doc.Content) != 1 || !d.plain(doc.Content[0], 0) {
@@ -207,7 +207,7 @@ func (d *decoder) pairs(n *yaml.Node, key string, f func(k, v *yaml.Node)) {
 			continue
 		}
 		if line, dup := first[k.Value]; dup {
-			d.add(k, clip(join(key, k.Value)), "given twice; the first is in line %d", line)
+			d.add(k, clip(join(key, k.Value)), "duplicate key; first set on line %d", line)
 			continue
 		}
 		first[k.Value] = k.Line

@@ -69,7 +69,7 @@ func (d *decoder) disk(disk *Disk) value {
 		{
 			name: "serial", form: "text",
 			help:  "Selects a disk by its serial number, as shown by `skep os disks`.",
-			value: d.word("a serial number as skep os disks shows it", &disk.Serial),
+			value: d.word("a serial number as shown by 'skep os disks'", &disk.Serial),
 		},
 		{
 			name: "label", form: "text",

@@ -60,25 +60,25 @@ admin:
 	if diff := cmp.Diff(deeper.Replace(file), string(got)); err != nil || diff != "" {
 		t.Errorf("%v\n%s", err, diff)
 	}
-	if _, err := config.Reveal(hidden, "f", []byte(strings.Replace(file, "1-secret", "1-other", 1))); err == nil || !strings.HasPrefix(err.Error(), "f:2:23: stands for a secret") {
+	if _, err := config.Reveal(hidden, "f", []byte(strings.Replace(file, "1-secret", "1-other", 1))); err == nil || !strings.HasPrefix(err.Error(), "f:2:23: is a placeholder for a secret") {
 		t.Errorf("another node's token: %v", err)
 	}
 }
 
 func TestParse_RefusesWhatTheMachineCannotDo(t *testing.T) {
 	for text, want := range map[string]string{
-		"sysctls: {vm: {swappiness: 1}}":                                   "want the whole name of a setting",
-		"sysctls: {../../x.y: 1}":                                          "want the whole name of a setting",
+		"sysctls: {vm: {swappiness: 1}}":                                   "want the full name of a kernel parameter",
+		"sysctls: {../../x.y: 1}":                                          "want the full name of a kernel parameter",
 		"sysctls: {net.ipv4.ip_forward: true}":                             "is a boolean; want a number",
 		"modules: [../x]":                                                  "want the name of a kernel module",
-		"proxy: bob:secret@proxy:3128":                                     "f:1:8: proxy: is no such URL; want",
+		"proxy: bob:secret@proxy:3128":                                     "f:1:8: proxy: is not a valid proxy URL; want",
 		"proxy: {except: [a]}":                                             "url is missing",
 		"disks: [{serial: 1, label: b, mount: /srv}]":                      "want exactly one of serial, label and path",
 		"disks: [{serial: 1}]":                                             "mount is missing",
 		"disks: [{serial: 1, mount: /var/lib}]":                            "want /var/lib/skep/volumes, or a directory in /srv",
 		"disks: [{serial: 1, mount: /srv/../etc}]":                         "want /var/lib/skep/volumes",
 		"disks: [{serial: 1, mount: /srv/a}, {label: b, mount: /var/srv}]": "would hide the earlier disk on /srv/a",
-		"unlock: tpm":                                                      "given without encryption: tpm",
+		"unlock: tpm":                                                      "requires 'encryption: tpm'",
 		"install: {}":                                                      "disk is missing",
 	} {
 		if _, err := config.Parse([]byte(text), "f"); err == nil || !strings.Contains(err.Error(), want) {

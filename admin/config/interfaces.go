@@ -60,7 +60,7 @@ func (d *decoder) iface(i *Interface) value {
 			value: d.strs("a domain such as example.com", &i.Search, hostname),
 		},
 		{
-			name: "mtu", byDefault: "the card's MTU",
+			name: "mtu", byDefault: "the interface's MTU",
 			help:  "The maximum packet size.",
 			value: integer(d, 1280, 65535, &i.MTU),
 		},
@@ -77,12 +77,12 @@ func (d *decoder) match(i *Interface) value {
 	keys := d.mapping([]field{
 		{
 			name: "name", form: "name",
-			help:  "Selects a card by its name.",
+			help:  "Selects a network interface by its name.",
 			value: d.str("the name of an interface", &i.Name, iface),
 		},
 		{
 			name: "mac", form: "MAC address",
-			help:  "Selects a card by its MAC address.",
+			help:  "Selects a network interface by its MAC address.",
 			value: d.str("a MAC address", &i.MAC, mac),
 		},
 	})
@@ -134,7 +134,7 @@ func (d *decoder) bond(b *Bond, name *string) value {
 		},
 		{
 			name: "of", alwaysShown: true, form: "[name or MAC address]",
-			help:  "The cards in the bond.",
+			help:  "The network interfaces in the bond.",
 			value: d.strs("the name or the MAC address of an interface", &b.Of, ifaceOrMAC),
 		},
 		{
@@ -161,7 +161,7 @@ func (d *decoder) checkInterfaces(all []Interface) {
 		match := fmt.Sprintf("%s %s", i.Name, i.MAC)
 		switch taken := match != " " && slices.Contains(seen, match); {
 		case taken && (i.VLAN != nil || i.Bond != nil):
-			d.add(at, key, "an earlier item has the name %s, too; give this one another", i.Name)
+			d.add(at, key, "an earlier item already has the name %s; choose a different name", i.Name)
 		case taken:
 			d.add(at, key, "matches the same interface as an earlier item")
 		}
@@ -186,14 +186,14 @@ func (d *decoder) checkKind(at *yaml.Node, key string, i Interface) {
 		d.add(at, key, "match, vlan and bond exclude each other; want one of them")
 	case i.VLAN != nil:
 		if i.VLAN.ID == 0 && !d.has(key+".vlan.id") {
-			d.add(at, key+".vlan", "id is missing; want that of the VLAN")
+			d.add(at, key+".vlan", "id is missing; want the VLAN ID")
 		}
 		if i.VLAN.On == "" && !d.has(key+".vlan.on") {
-			d.add(at, key+".vlan", "on is missing; want the name of the interface that it comes by")
+			d.add(at, key+".vlan", "the key 'on' is missing; want the name of the VLAN's parent interface")
 		}
 	case i.Bond != nil:
 		if len(i.Bond.Of) == 0 && !d.has(key+".bond.of") {
-			d.add(at, key+".bond", "of is missing; want the names of interfaces")
+			d.add(at, key+".bond", "the key 'of' is missing; want the names of the interfaces in the bond")
 		}
 	case i.Name == "" && i.MAC == "" && !d.has(key+".match.name") && !d.has(key+".match.mac"):
 		d.add(at, key, "match is missing; want a name or a mac")

@@ -97,7 +97,7 @@ func (d *decoder) install(i *Install) value {
 			d.add(n, key, "disk is missing; want one such as /dev/sda")
 		}
 		if i.SHA256 != "" && !d.has(key+".image") {
-			d.add(d.nodes[key+".sha256"], key+".sha256", "given without image; want both, or neither for the system of the ISO")
+			d.add(d.nodes[key+".sha256"], key+".sha256", "requires image; set both, or omit both to install the system on the ISO")
 		}
 	})
 }
@@ -119,7 +119,7 @@ func (d *decoder) sysctls(n *yaml.Node, key string) map[string]string {
 		at := clip(join(key, k.Value))
 		switch {
 		case !name.MatchString(k.Value):
-			d.add(k, at, "want the whole name of a setting, such as vm.swappiness")
+			d.add(k, at, "want the full name of a kernel parameter, such as vm.swappiness")
 		case v.Kind != yaml.ScalarNode || null(v) || v.ShortTag() == "!!bool":
 			d.add(v, at, "is %s; want a number or a string", kind(v))
 		case strings.Contains(v.Value, "\n"):
@@ -146,6 +146,6 @@ func (d *decoder) word(want string, out *string) value {
 
 func (d *decoder) checkMachine(m *Machine) {
 	if m.Unlock != "" && m.Encryption != ByTPM {
-		d.add(d.nodes["unlock"], "unlock", "given without encryption: tpm, which protects the key; want both")
+		d.add(d.nodes["unlock"], "unlock", "requires 'encryption: tpm', which protects the stored unlock key")
 	}
 }

@@ -23,7 +23,7 @@ const (
 	pemBegin    = "-----BEGIN "
 )
 
-var errNoCertificate = errors.New("no certificate in it; want PEM, -----BEGIN CERTIFICATE-----")
+var errNoCertificate = errors.New("contains no certificate; want PEM, -----BEGIN CERTIFICATE-----")
 
 // inline reports whether m is the text itself and not a path. A token may be inside a longer
 // text, such as a whole docker swarm join command. An absolute path that contains the token's

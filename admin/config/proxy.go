@@ -52,7 +52,7 @@ func (d *decoder) proxyURL(p *Proxy) value {
 		d.text(n, key, want, &p.URL, nil)
 		u, err := url.Parse(p.URL)
 		if p.URL != "" && (err != nil || !slices.Contains([]string{"http", "https", "socks5"}, u.Scheme) || u.Hostname() == "") {
-			d.add(n, key, "is no such URL; want %s", want) // it may have a password
+			d.add(n, key, "is not a valid proxy URL; want %s", want) // it may have a password
 		}
 	}).shownAs(func() any { return string(Hide([]byte(p.URL))) })
 }

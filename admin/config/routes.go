@@ -61,7 +61,7 @@ func (d *decoder) readGateway(n *yaml.Node, key string, i *Interface) {
 		slot = &i.Gateway
 	}
 	if slot.IsValid() {
-		d.add(n, key, "is a second gateway for %s; want one for each family, and others under routes", family(a))
+		d.add(n, key, "is a second gateway for %s; set one per address family, and list others under routes", family(a))
 	}
 	*slot = a
 }
@@ -87,9 +87,9 @@ func (d *decoder) route(r *Route) value {
 	}).then(func(n *yaml.Node, key string) {
 		switch {
 		case !d.has(key+".to") || null(d.nodes[key+".to"]):
-			d.add(n, key, "to is missing; want a range such as 10.1.0.0/16")
+			d.add(n, key, "the key 'to' is missing; want a range such as 10.1.0.0/16")
 		case r.To.IsValid() && r.Via.IsValid() && r.To.Addr().Is4() != r.Via.Is4():
-			d.add(d.nodes[key+".via"], key+".via", "%s cannot lead to %s; want an %s address", r.Via, r.To, family(r.To.Addr()))
+			d.add(d.nodes[key+".via"], key+".via", "%s cannot be the gateway for %s; want an %s address", r.Via, r.To, family(r.To.Addr()))
 		}
 	})
 }
@@ -101,7 +101,7 @@ func (d *decoder) checkRouters(key string, i Interface) {
 		leased := a.Is4() && i.DHCP || a.Is6() && i.DHCP6
 		fixed := slices.ContainsFunc(i.Addresses, func(p netip.Prefix) bool { return p.Addr().Is4() == a.Is4() })
 		if a.IsValid() && !leased && !fixed && !a.IsLinkLocalUnicast() {
-			d.add(d.nodes[key], key, "%s cannot be reached: the interface has no %s address; want one under addresses, or DHCP", a, family(a))
+			d.add(d.nodes[key], key, "%s cannot be reached: the interface has no %s address; add one under addresses, or enable DHCP", a, family(a))
 		}
 	}
 	for _, a := range i.Gateways() {

@@ -17,9 +17,9 @@ func TestParse_TakesTheNetworksOfHosters(t *testing.T) {
 		{`dhcp: true, gateway: [10.0.0.1, 10.0.0.2]`, "gateway[1]: is a second gateway for IPv4"},
 		{`dhcp: true, gateway: "2001:db8::1"`, "gateway: 2001:db8::1 cannot be reached: the interface has no IPv6 address"},
 		{`dhcp: true, gateway: 0.0.0.0`, "want the address of a router"},
-		{`dhcp: true, routes: [{to: 10.0.0.0/8, via: "fe80::1"}]`, "via: fe80::1 cannot lead to 10.0.0.0/8; want an IPv4 address"},
+		{`dhcp: true, routes: [{to: 10.0.0.0/8, via: "fe80::1"}]`, "via: fe80::1 cannot be the gateway for 10.0.0.0/8; want an IPv4 address"},
 		{`routes: [{to: 10.0.0.0/8, via: 10.0.0.1}]`, "via: 10.0.0.1 cannot be reached"},
-		{`dhcp: true, routes: [{via: 10.0.0.1}]`, "routes[0]: to is missing"},
+		{`dhcp: true, routes: [{via: 10.0.0.1}]`, "routes[0]: the key 'to' is missing"},
 		{`routes: [{to: 10.0.0.1/8}]`, "want a range such as"},
 		{`search: ["a b"]`, "want a domain"},
 	} {

@@ -59,7 +59,7 @@ func Reveal(text []byte, name string, known ...[]byte) ([]byte, error) {
 	for _, at := range regexp.MustCompile(placeholderPattern).FindAllIndex(text, -1) {
 		secret, ok := secrets[string(text[at[0]:at[1]])]
 		if !ok {
-			p := problemAt(text, at[0], "stands for a secret that this node does not have; want the secret itself, as skep node-file get --secrets shows it")
+			p := problemAt(text, at[0], "is a placeholder for a secret that this node does not have; use the real value, as shown by 'skep node-file get --secrets'")
 			return nil, &Error{Name: name, Problems: []Problem{p}}
 		}
 		out = append(append(out, text[done:at[0]]...), indentedLike(secret, text[:at[0]])...)

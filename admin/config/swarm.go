@@ -73,7 +73,7 @@ func (d *decoder) labels(n *yaml.Node, key string) map[string]string {
 		at := clip(join(key, k.Value))
 		switch {
 		case k.Value == "" || strings.ContainsAny(k.Value, " \t\n="):
-			d.add(k, at, "a label's name is not empty and has neither spaces nor =")
+			d.add(k, at, "a label name must not be empty or contain spaces or =")
 		case null(v):
 			labels[k.Value] = ""
 		case v.Kind != yaml.ScalarNode || v.ShortTag() != "!!str":
@@ -140,7 +140,7 @@ func (d *decoder) join(j *Join) value {
 		},
 	}).then(func(_ *yaml.Node, key string) {
 		if file != "" && j.Token != "" {
-			d.add(d.nodes[key+".token_file"], key+".token_file", "given together with token; want one of them")
+			d.add(d.nodes[key+".token_file"], key+".token_file", "cannot be combined with token; set only one of them")
 		}
 		if file != "" {
 			j.Token = Material(file)

@@ -113,14 +113,14 @@ func joinToken(text string) (string, error) {
 		switch {
 		case !strings.HasPrefix(word, tokenPrefix) || word == found:
 		case found != "":
-			return "", errors.New("two join tokens; want one")
+			return "", errors.New("found two join tokens; expected one")
 		case len(word) != length:
 			return "", fmt.Errorf("invalid join token: it has %d characters; want %d, on one line", len(word), length)
 		default:
 			found = word
 		}
 	}
-	const want = "want what docker swarm join-token -q prints, " + tokenPrefix + "1-…"
+	const want = "expected the output of 'docker swarm join-token -q', " + tokenPrefix + "1-…"
 	switch {
 	case found != "":
 		return found, nil

@@ -106,10 +106,10 @@ func TestMaterial_FindsTheTokenInWhatPeopleSave(t *testing.T) {
 		t.Errorf("in the node file: got %q, %v", got, err)
 	}
 	for text, want := range map[string]string{
-		"":                                  "empty; want what docker swarm join-token -q prints",
-		"hello":                             "invalid join token: want what docker swarm join-token -q prints",
+		"":                                  "empty; expected the output of 'docker swarm join-token -q'",
+		"hello":                             "invalid join token: expected the output of 'docker swarm join-token -q'",
 		token[:40] + "\n" + token[40:]:      "invalid join token: it has 40 characters; want 85, on one line",
-		token + " " + token[:84] + "x":      "two join tokens; want one",
+		token + " " + token[:84] + "x":      "found two join tokens; expected one",
 		token[:len(token)-1] + "\n" + token: "invalid join token: it has 84 characters; want 85, on one line",
 	} {
 		path := write(t, []byte(text))
@@ -141,7 +141,7 @@ func TestMaterial_ReadsCertificatesAsTheyAreExported(t *testing.T) {
 	}
 	for _, b := range [][]byte{nil, []byte("x"), key} {
 		path := write(t, b)
-		if _, err := config.Material(path).Certificates(); err == nil || !strings.HasPrefix(err.Error(), path+": no certificate in it") {
+		if _, err := config.Material(path).Certificates(); err == nil || !strings.HasPrefix(err.Error(), path+": contains no certificate") {
 			t.Errorf("got %v", err)
 		}
 	}

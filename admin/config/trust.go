@@ -24,7 +24,7 @@ func (d *decoder) trust(rules *[]TrustRule) value {
 	return list(d, rules, TrustRule{}, func(r *TrustRule) value {
 		return d.trustRule(r).then(func(n *yaml.Node, key string) {
 			if i, ok := shadowedBy(first, r.Match); ok {
-				d.add(n, key, "is never used: rule %d (%s) matches first; want the narrower rule before it", i, (*rules)[i].Match)
+				d.add(n, key, "is never used: rule %d (%s) matches first; put the narrower rule first", i, (*rules)[i].Match)
 			} else {
 				first[r.Match] = len(*rules)
 			}
@@ -100,9 +100,9 @@ func (d *decoder) trustRule(r *TrustRule) value {
 		case r.Match == "":
 			d.add(n, key, "match is missing")
 		case !checks && !r.Allow && !r.Deny:
-			d.add(n, key, "decides nothing; want keys, digests, from_registry, allow or deny")
+			d.add(n, key, "has no effect; set keys, digests, from_registry, allow or deny")
 		case r.Allow && r.Deny, checks && (r.Allow || r.Deny):
-			d.add(n, key, "has allow or deny together with another decision; want one of them")
+			d.add(n, key, "allow and deny cannot be combined with each other, or with keys, digests or from_registry")
 		}
 	})
 }
