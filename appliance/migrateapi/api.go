@@ -1,9 +1,9 @@
-// Package migrateapi is a node's part of skep migrate: it looks at the Docker daemon on the node's
-// machine, and copies volumes between the two. If Docker is on another machine, [Main] does its half
-// there, and the client connects the two.
+// Package migrateapi is the node's side of 'skep migrate'. It inspects the Docker daemon on the node's
+// machine, and copies volumes between Docker and Skep. If Docker is on another machine, [Main] runs there
+// in a helper container, and the client relays the data between the helper and the node.
 //
 // A request names a volume, never a path. No step overwrites data: a copy is made in a directory
-// that nothing mounts, and takes its place by one rename. The order of the steps is the client's.
+// that nothing mounts, and is then moved into place by one rename. The client decides the order of the steps.
 package migrateapi
 
 import (
@@ -147,12 +147,12 @@ func (a *API) do(ctx context.Context, step api.MigrateStep, peer io.ReadWriter) 
 	// Both names become parts of paths, so they must not lead out of a directory.
 	validRound := step.Round != "" && volumes.ValidName(api.KeptVolume(step.Volume, step.Round))
 	if !volumes.ValidName(step.Volume) || !validRound {
-		return result, fmt.Errorf("volume %.300q in round %.30q: want the name of a volume, and letters or digits", step.Volume, step.Round)
+		return result, fmt.Errorf("invalid volume %.300q or migration round %.30q: expected a volume name, and a round ID of letters or digits", step.Volume, step.Round)
 	}
 	copies := step.Action == api.MigrateCopyIn || step.Action == api.MigrateCopyOut
 	needsPeer := copies && step.Remote
 	if needsPeer != (peer != nil) {
-		return result, errors.New("a copy from or to another machine, and nothing else, goes to " + api.MigrateCopyPath)
+		return result, errors.New("invalid migration request: copies between machines, and no other steps, must be sent to " + api.MigrateCopyPath)
 	}
 	if step.Remote {
 		return (&job{API: a, MigrateStep: step, peer: peer}).run(ctx)
@@ -206,6 +206,6 @@ func (j *job) run(ctx context.Context) (result api.MigrateResult, err error) {
 	case api.MigrateDiscard:
 		return result, removeTree(filepath.Dir(j.staged(j.Volume)))
 	default:
-		return result, fmt.Errorf("unknown action %.30q: update this node", j.Action)
+		return result, fmt.Errorf("unknown migration action %.30q: update this node", j.Action)
 	}
 }

@@ -36,14 +36,14 @@ func connect(ctx context.Context, host string) (*dockerd, error) {
 	switch {
 	case err != nil:
 	case isSkep:
-		err = errors.New("a node of Skep listens there")
+		err = errors.New("that socket belongs to a Skep node, not to Docker")
 	case d.node == "":
-		err = errors.New("it is in no swarm, or locked")
+		err = errors.New("the daemon is not part of a swarm, or is locked")
 	default:
 		return d, nil
 	}
 	d.close()
-	return nil, fmt.Errorf("ask Docker at %s: %w", host, err)
+	return nil, fmt.Errorf("query Docker at %s: %w", host, err)
 }
 
 func (d *dockerd) close() { _ = d.Close() }
@@ -54,7 +54,7 @@ func (d *dockerd) containers(ctx context.Context) ([]api.SurveyedContainer, erro
 }
 
 // errNotPlain is the error for a volume whose data is not in Docker's directory.
-var errNotPlain = errors.New("it has a driver or options in Docker")
+var errNotPlain = errors.New("it has a driver or options in Docker, so it cannot be copied")
 
 // dir returns the directory with the data of a volume.
 func (d *dockerd) dir(ctx context.Context, name string) (string, error) {

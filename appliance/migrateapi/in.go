@@ -137,7 +137,7 @@ func removeTree(dir string) error {
 func checkWhole(dir, round string) error {
 	note, err := treesync.Recover(dir)
 	if err == nil && string(note) != round {
-		err = errors.New("there is no copy that was made after the containers stopped")
+		err = errors.New("the final copy of the volume, which is made after the containers stop, is missing")
 	}
 	return err
 }

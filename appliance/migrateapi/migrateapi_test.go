@@ -101,11 +101,11 @@ func TestPlace_TakesOnlyTheLastCopyAndReplacesNothing(t *testing.T) {
 	f := newFixture(t)
 	f.state.Store(container.StateRunning)
 	f.step(api.MigrateCopyIn, "live", "")
-	f.step(api.MigrateCopyIn, "r1", "container db has volume pg")
+	f.step(api.MigrateCopyIn, "r1", "container db is using volume pg")
 	f.state.Store(container.StateRemoving)
-	f.step(api.MigratePlace, "r1", "there is no copy")
+	f.step(api.MigratePlace, "r1", "the final copy of the volume")
 	f.step(api.MigrateCopyIn, "r1", "")
-	f.step(api.MigratePlace, "r2", "there is no copy")
+	f.step(api.MigratePlace, "r2", "the final copy of the volume")
 
 	f.write(f.Volumes.Path("pg"), "foreign")
 	f.step(api.MigratePlace, "r1", "not empty")
@@ -121,11 +121,11 @@ func TestSwap_KeepsDockersDataAndCanBeRepeated(t *testing.T) {
 	f.step(api.MigratePlace, "r1", "")
 
 	f.step(api.MigrateCopyOut, "r1", "")
-	f.step(api.MigrateDrop, "r1", "has not been returned")
+	f.step(api.MigrateDrop, "r1", "has not been moved back")
 	f.want(f.inDocker("pg"), "old")
 	for range 2 {
 		f.step(api.MigrateSwap, "r1", "")
-		f.step(api.MigrateCopyOut, "r1", "keeps Docker's former data")
+		f.step(api.MigrateCopyOut, "r1", "already holds Docker's data")
 		f.want(f.inDocker("pg"), "new")
 		f.want(f.inDocker("pg.before-r1"), "old")
 	}

@@ -63,7 +63,7 @@ func inode(path string) (string, error) {
 // copyOut makes one round from the node's volume to the kept one.
 func (j *job) copyOut(ctx context.Context) (result api.MigrateResult, err error) {
 	if !j.has(ctx, j.Volume) || !j.Volumes.IsDirectory(j.Volume) {
-		return result, errors.New("this node does not have its data")
+		return result, errors.New("this node does not have the volume's data")
 	}
 	from := j.Volumes.Path(j.Volume)
 	if j.Remote {
@@ -89,7 +89,7 @@ func (j *job) copyOut(ctx context.Context) (result api.MigrateResult, err error)
 func (e exchange) checkOpen() error {
 	if _, err := os.Lstat(e.mark()); !errors.Is(err, fs.ErrNotExist) {
 		// A swap has begun, so a copy could overwrite the data that Docker had before the move.
-		return fmt.Errorf("%s keeps Docker's former data already", e.kept)
+		return fmt.Errorf("%s already holds Docker's data from before the move, which must not be overwritten", e.kept)
 	}
 	return checkOneFileSystem(e.own, e.kept)
 }
@@ -138,7 +138,7 @@ func (e exchange) swap() error {
 
 func (e exchange) checkSwapped() error {
 	if done, err := e.swapped(); !done || err != nil {
-		return errors.Join(errors.New("its data has not been returned to Docker"), err)
+		return errors.Join(errors.New("the volume's data has not been moved back to Docker"), err)
 	}
 	return nil
 }

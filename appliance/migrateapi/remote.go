@@ -46,7 +46,7 @@ func (a *API) serveCopy(w http.ResponseWriter, r *http.Request) error {
 	in, feed := io.Pipe()
 	defer func() { _ = in.Close() }()
 	if _, taken := a.feeds.LoadOrStore(name, feed); taken {
-		return errors.New("another copy has that feed")
+		return errors.New("another volume copy is already using that feed name")
 	}
 	defer a.feeds.Delete(name)
 	if err = begin(w, "application/octet-stream"); err != nil {

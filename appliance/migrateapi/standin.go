@@ -51,7 +51,7 @@ func newStandIn(ctx context.Context) (*standIn, error) {
 	}
 	if err != nil {
 		s.close()
-		return nil, fmt.Errorf("make the device %s: %w", standInDevice, err)
+		return nil, fmt.Errorf("create the device %s: %w", standInDevice, err)
 	}
 	return s, nil
 }

@@ -45,8 +45,8 @@ func Problems(dir string) (all []problems.Problem) {
 		if m.Back != "" {
 			p = p.WithDetails("to return to Docker instead: " + m.Back)
 		}
-		all = append(all, p.WithDetails("if Docker is gone for good, end this notice by removing "+file).
-			WithHint("on "+m.Host+": "+m.Next+"  # unless it still runs"))
+		all = append(all, p.WithDetails("if Docker is gone for good, clear this problem by removing "+file).
+			WithHint("on "+m.Host+": "+m.Next+"  # unless the command is still running"))
 	}
 	return all
 }

@@ -34,7 +34,7 @@ func (s *session) noteAnswers(ctx context.Context, d plan.Docker, g *plan.Group)
 	if len(checked.Services) == 0 {
 		return nil, nil
 	}
-	s.say("Noting what answers in Docker")
+	s.say("Recording which ports and connections work in Docker")
 	side, err := s.side(ctx, d, s.docker)
 	if err != nil {
 		return nil, err
@@ -66,7 +66,7 @@ func (s *session) noteAnswers(ctx context.Context, d plan.Docker, g *plan.Group)
 		s.say("  silent:   %s", line)
 	}
 	if slices.ContainsFunc(verdicts, func(v verdict) bool { return v.untried }) {
-		s.say("  note:     some nodes run an older version of Skep, which cannot try ports and traffic")
+		s.say("  note:     some nodes run an older version of Skep, which cannot test ports and connections")
 	}
 	return answering, nil
 }
@@ -81,7 +81,7 @@ func (s *session) prove(ctx context.Context, d plan.Docker, e *entry) error {
 	checks := slices.DeleteFunc(slices.Clone(e.Answers), func(c Check) bool {
 		return !checked.Has(c.Service) && !slices.ContainsFunc(c.Users, checked.Has)
 	})
-	s.say("Checking that the same answers in Skep")
+	s.say("Checking that the same ports and connections work in Skep")
 	firstSeen := map[string]time.Time{}
 	failureShown := false
 	var blockedSince time.Time
@@ -127,7 +127,7 @@ func unsettled(g *plan.Group, side ProofSide, firstSeen map[string]time.Time, no
 		return t.Status.State == swarm.TaskStateRunning && now.Sub(firstSeen[t.ID]) < settle
 	})
 	if text = lagging(g, side.Services, settled); text != "" {
-		text += ", counting those that have lasted for " + settle.String()
+		text += ", counting only tasks that have run for " + settle.String()
 	}
 	return text
 }
@@ -139,7 +139,7 @@ func (s *swarms) proveReturn(ctx context.Context, e *entry) error {
 	if len(ports) == 0 {
 		return nil
 	}
-	s.say("Checking that the ports answer in Docker")
+	s.say("Checking that the ports respond in Docker")
 	return s.await(ctx, func(ctx context.Context) (string, error) {
 		d, err := s.readDocker(ctx)
 		if err != nil {

@@ -32,13 +32,13 @@ func (s *session) goBack(ctx context.Context, e *entry) error {
 		return err
 	}
 	if err := s.walk(ctx, e); err != nil {
-		return fmt.Errorf("%w\n%s has the newest data. To go on, run: %s", err, e.stage().newest, s.command("back", e))
+		return fmt.Errorf("%w\n%s has the newest data. To continue, run: %s", err, e.stage().newest, s.command("back", e))
 	}
 	for _, text := range e.Added {
 		s.say("  note:     %s", text)
 	}
 	if err := s.proveReturn(ctx, e); err != nil {
-		return fmt.Errorf("%s is back in Docker with its data, but does not answer as it did: %w", title(&e.Group), err)
+		return fmt.Errorf("%s is back in Docker with its data, but does not respond as it did before the move: %w", title(&e.Group), err)
 	}
 	s.say("%s runs in Docker.", title(&e.Group))
 	return nil
@@ -52,7 +52,7 @@ func (s *session) checkInDocker(ctx context.Context, name string) error {
 		return err
 	}
 	if !slices.ContainsFunc(plan.Make(plan.Input{Docker: d}).Groups, func(g plan.Group) bool { return slices.Contains(g.Names, name) }) {
-		return fmt.Errorf("the journal in %s has no move of %s: run this on the machine where you moved it", s.flags.journalDir, name)
+		return fmt.Errorf("the journal in %s has no record of moving %s: run this command on the machine where you ran 'skep migrate move'", s.flags.journalDir, name)
 	}
 	s.say("%s runs in Docker.", name)
 	return nil
@@ -139,15 +139,15 @@ func checkHome(st *state, e *entry, v plan.Volume, list []api.Volume) error {
 	case i < 0:
 		return fmt.Errorf("volume %s is no longer in Skep", v.Name)
 	case !ok:
-		return fmt.Errorf("volume %s returns to %s, where Skep or Docker does not answer", v.Name, st.Docker.Hostname(v.Node))
+		return fmt.Errorf("cannot move volume %s back to %s: Skep or Docker does not respond there", v.Name, st.Docker.Hostname(v.Node))
 	case list[i].HomeID != m.Node.ID || list[i].Move != nil:
-		return fmt.Errorf("volume %s returns from the node that it came to: first run skep volume move %[1]s %s", v.Name, m.Node.Description.Hostname)
+		return fmt.Errorf("volume %s can only move back from the node that it was migrated to: first run 'skep volume move %[1]s %s'", v.Name, m.Node.Description.Hostname)
 	case list[i].Error != "":
 		return fmt.Errorf("volume %s: %s", v.Name, list[i].Error)
 	}
 	for _, user := range list[i].Users {
 		if !e.Has(user) {
-			return fmt.Errorf("service %s mounts volume %s, too, and did not come from Docker: remove it", user, v.Name)
+			return fmt.Errorf("service %s also mounts volume %s, but was not migrated from Docker: remove that service first", user, v.Name)
 		}
 	}
 	return nil
@@ -179,7 +179,7 @@ func (s *session) leave(ctx context.Context, st *state, e *entry) error {
 
 // swap gives Docker's volumes the data of the last copy, and keeps what they had as other volumes.
 func (s *session) swap(ctx context.Context, st *state, e *entry) error {
-	s.say("Making the copies volumes of Docker")
+	s.say("Replacing Docker's volumes with the copies")
 	if err := s.skep.checkAbsent(ctx, &e.Group); err != nil {
 		return err
 	}
@@ -197,7 +197,7 @@ func (s *session) restart(ctx context.Context, st *state, e *entry) error {
 		if err := s.drop(ctx, st, e, v); err != nil {
 			return fmt.Errorf("remove Skep's volume %s: %w", v.Name, err)
 		}
-		s.say("  Docker keeps its former data on %s as volume %s", st.Docker.Hostname(v.Node), api.KeptVolume(v.Name, e.Round))
+		s.say("  Docker's data from before the move is kept on %s as volume %s", st.Docker.Hostname(v.Node), api.KeptVolume(v.Name, e.Round))
 	}
 	return nil
 }
@@ -251,7 +251,7 @@ func (s *session) recreate(ctx context.Context, st *state, e *entry) error {
 		if len(pins) > 0 {
 			all := slices.Concat(strings.Fields(s.journal.Pins[spec.Name]), pins) // the spec may have those of an earlier return
 			s.journal.Pins[spec.Name] = strings.Join(slices.Compact(slices.Sorted(slices.Values(all))), " ")
-			s.say("  %s gets the constraint %s, to stay with its data and ports", spec.Name, strings.Join(pins, " and "))
+			s.say("  %s gets the constraint %s, so that it stays on the node with its data and ports", spec.Name, strings.Join(pins, " and "))
 		}
 		specs = append(specs, spec)
 	}

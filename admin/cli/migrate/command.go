@@ -55,10 +55,10 @@ type swarms struct {
 // Command returns skep migrate.
 func Command(cli command.Cli) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "migrate", Short: "Take over a swarm of dockerd, on the same machines or on others", DisableFlagsInUseLine: true,
+		Use: "migrate", Short: "Migrate a Docker Swarm to Skep, on the same machines or on new ones", DisableFlagsInUseLine: true,
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) > 0 {
-				return fmt.Errorf("unknown command %q: want skep migrate plan, prepare, move, back or finish", args[0])
+				return fmt.Errorf("unknown command %q: expected plan, prepare, move, back or finish after 'skep migrate'", args[0])
 			}
 			return nil
 		},
@@ -68,7 +68,7 @@ func Command(cli command.Cli) *cobra.Command {
 		subcommand(cli, "plan [OPTIONS]", "Show what moves, what changes and what cannot move", (*session).plan),
 		subcommand(cli, "prepare [OPTIONS]", "Copy networks, secrets, configs, images and volumes while the services run", (*session).prepare),
 		subcommand(cli, "move [OPTIONS] STACK|SERVICE...", "Stop services in the old swarm, copy the last changes, and start them here", (*session).move),
-		subcommand(cli, "back [OPTIONS] STACK|SERVICE...", "Return services to the old swarm, with their present data", (*session).back),
+		subcommand(cli, "back [OPTIONS] STACK|SERVICE...", "Move services back to the old swarm, with their current data", (*session).back),
 		subcommand(cli, "finish [OPTIONS]", "Check that everything has moved, and show how to remove the old swarm", (*session).finish),
 	)
 	return cmd
@@ -81,21 +81,21 @@ func subcommand(cli command.Cli, use, short string, run func(*session, context.C
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		return o.open(cmd.Context(), cli, name != "plan", func(s *session) error { return run(s, cmd.Context(), args) })
 	}
-	flags.StringToStringVar(&o.targets, "node", nil, "OLD=NEW: the node that takes over from a machine of the old swarm, in a move to other machines")
-	flags.StringToStringVar(&o.via, "via", nil, "OLD=CONTEXT: the context of an old machine, if that does not have its host name")
+	flags.StringToStringVar(&o.targets, "node", nil, "OLD=NEW: when migrating to new machines, the Skep node NEW replaces the Docker node OLD")
+	flags.StringToStringVar(&o.via, "via", nil, "OLD=CONTEXT: the Docker context for the machine OLD, if the context is not named after its host name")
 	flags.StringVar(&o.from, "from", defaultFrom, "A manager of the old swarm: a socket, or the name of a context")
 	if name != "plan" {
-		flags.StringVar(&o.journalDir, "journal", defaultJournal, "Directory of the journal, which an interrupted command and the way back need")
+		flags.StringVar(&o.journalDir, "journal", defaultJournal, "Directory for the migration journal, which is needed to resume an interrupted command or to move back")
 	}
 	if makesPlan := name == "plan" || name == "prepare" || name == "move"; makesPlan {
-		flags.StringToStringVar(&o.homes, "volume", nil, "VOLUME=NODE: the node with the right data, if several have the volume")
-		flags.StringArrayVar(&o.left, "leave", nil, "SERVICE:PATH or CONTAINER: do without this data or this plain container, which does not move")
-		flags.StringArrayVar(&o.started, "start", nil, "SERVICE: start all its tasks from its spec, although some are paused, have ended, or have not been updated")
-		flags.StringSliceVar(&o.unchecked, "unchecked", nil, "STACK or SERVICE: move it although its ports, traffic or health would not be as before")
+		flags.StringToStringVar(&o.homes, "volume", nil, "VOLUME=NODE: the node to copy the volume from, if several nodes have a volume with that name")
+		flags.StringArrayVar(&o.left, "leave", nil, "SERVICE:PATH or CONTAINER: accept that this data or standalone container is not migrated")
+		flags.StringArrayVar(&o.started, "start", nil, "SERVICE: start all its tasks from the current spec, even if some are paused, have exited, or still run an older spec")
+		flags.StringSliceVar(&o.unchecked, "unchecked", nil, "STACK or SERVICE: move it even if its ports, connections or health checks do not work as they did in Docker")
 	}
 	if name == "move" || name == "back" {
 		cmd.Args = dockercli.RequiresMinArgs(1)
-		flags.DurationVar(&o.timeout, "timeout", defaultTimeout, "How long to wait for the services to stop, and to run and answer")
+		flags.DurationVar(&o.timeout, "timeout", defaultTimeout, "How long to wait for the services to stop, and then to start and respond")
 	}
 	return cmd
 }
@@ -133,7 +133,7 @@ func connect(cli command.Cli, from string) (*client.Client, error) {
 	}
 	meta, err := cli.ContextStore().GetMetadata(from)
 	if err != nil {
-		return nil, errors.New("want unix://PATH, or a name from docker context ls")
+		return nil, errors.New("expected unix://PATH, or a context name from 'docker context ls'")
 	}
 	described, err := docker.EndpointFromContext(meta)
 	if err != nil {

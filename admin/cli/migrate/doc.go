@@ -9,5 +9,5 @@
 //
 // The files proof*.go decide, without I/O, what is tested before a move and must work again after it. A [Check]
 // names such a thing, for example a published port, in terms that apply to both swarms. The connections that test it
-// depend on where the tasks run, so they are derived anew for each swarm ([ProofSide]).
+// depend on where the tasks run, so they are derived again for each swarm ([ProofSide]).
 package migrate

@@ -32,9 +32,9 @@ func (e engine) manager(ctx context.Context) (system.Info, error) {
 	info, err := e.Info(ctx, client.InfoOptions{})
 	switch {
 	case err != nil:
-		return info.Info, fmt.Errorf("ask %s: %w", e.name, err)
+		return info.Info, fmt.Errorf("query %s: %w", e.name, err)
 	case !info.Info.Swarm.ControlAvailable || info.Info.Swarm.Cluster == nil:
-		return info.Info, fmt.Errorf("%s at %s is not a manager of a swarm, or is locked", e.name, e.DaemonHost())
+		return info.Info, fmt.Errorf("%s at %s is not a swarm manager, or is locked", e.name, e.DaemonHost())
 	}
 	// Both speak Docker's API, but only Skep has a route for the volumes of the swarm.
 	_, err = e.volumes(ctx)
@@ -45,7 +45,7 @@ func (e engine) manager(ctx context.Context) (system.Info, error) {
 	case isDocker && wantDocker:
 		return info.Info, nil
 	case isDocker, isSkep && wantDocker:
-		return info.Info, fmt.Errorf("the server at %s is not %s: --from names Docker, and --host or DOCKER_HOST names Skep", e.DaemonHost(), e.name)
+		return info.Info, fmt.Errorf("the server at %s is not %s: --from must point to Docker, and --host or DOCKER_HOST to Skep", e.DaemonHost(), e.name)
 	}
 	return info.Info, err
 }
@@ -72,7 +72,7 @@ func (e engine) checkAbsent(ctx context.Context, g *plan.Group) error {
 	there, err := e.services(ctx)
 	for _, s := range g.Services {
 		if _, ok := there[s.Spec.Name]; ok {
-			return fmt.Errorf("service %s has been created in %s meanwhile, and both sides would run it: remove it there, and run this again", s.Spec.Name, e.name)
+			return fmt.Errorf("service %s was created in %s during the migration, so both swarms would run it: remove it there, and run this command again", s.Spec.Name, e.name)
 		}
 	}
 	return err

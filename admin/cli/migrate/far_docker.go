@@ -51,7 +51,7 @@ func (d *FarDocker) Close() {
 // Check fails unless the daemon answers, is the right one, and can run the helper.
 func (d *FarDocker) Check(ctx context.Context) error {
 	if d.missing != nil {
-		return fmt.Errorf("context %s: %w: run docker context create %[3]s --docker host=ssh://root@%[3]s, or name one with --via %[3]s=CONTEXT", d.via, d.missing, d.Host)
+		return fmt.Errorf("context %s: %w: run 'docker context create %[3]s --docker host=ssh://root@%[3]s', or specify another context with --via %[3]s=CONTEXT", d.via, d.missing, d.Host)
 	}
 	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
 	defer cancel()
@@ -60,9 +60,9 @@ func (d *FarDocker) Check(ctx context.Context) error {
 	case err != nil:
 		return fmt.Errorf("context %s: %w", d.via, err)
 	case info.Swarm.NodeID != d.id:
-		return fmt.Errorf("context %s leads to %s, which is not node %s of this swarm: name the right one with --via %s=CONTEXT", d.via, info.Name, d.id, d.Host)
+		return fmt.Errorf("context %s points to %s, which is not node %s of this swarm: specify the right context with --via %s=CONTEXT", d.via, info.Name, d.id, d.Host)
 	case runtime.GOOS == "linux" && plan.Architecture(info.Architecture) != runtime.GOARCH:
-		return fmt.Errorf("it runs this program as a helper, so run the command on a machine that is %s, too", info.Architecture)
+		return fmt.Errorf("this skep binary must run on that machine as a helper, but is built for another architecture: run the command on a machine that is also %s", info.Architecture)
 	}
 	return nil
 }

@@ -79,7 +79,7 @@ func (d *FarDocker) dismiss(ctx context.Context) error {
 		found, err := d.client.ContainerInspect(ctx, helperName, client.ContainerInspectOptions{})
 		if err == nil && found.Container.Config.Labels[helperName] == "" {
 			// Without the label it is not ours, and must not be removed.
-			return errors.New("a container of yours has the name " + helperName + ": rename it")
+			return errors.New("cannot create the helper container, because another container is named " + helperName + ": rename that container")
 		}
 		if err == nil {
 			_, err = d.client.ContainerRemove(ctx, found.Container.ID, client.ContainerRemoveOptions{Force: true})
@@ -127,7 +127,7 @@ func (d *FarDocker) help(ctx context.Context, errand api.MigrateErrand, dir stri
 	}
 	created, err := d.client.ContainerCreate(ctx, helperOptions(d.image, errand, dir, writes))
 	if err != nil {
-		return fmt.Errorf("create the helper: %w", err)
+		return fmt.Errorf("create the helper container: %w", err)
 	}
 	return errors.Join(d.converse(ctx, created.ID, talk), d.dismiss(ctx))
 }
@@ -135,12 +135,12 @@ func (d *FarDocker) help(ctx context.Context, errand api.MigrateErrand, dir stri
 func (d *FarDocker) converse(ctx context.Context, id string, talk func(client.HijackedResponse) error) error {
 	helper, err := d.client.ContainerAttach(ctx, id, client.ContainerAttachOptions{Stream: true, Stdin: true, Stdout: true, Stderr: true})
 	if err != nil {
-		return fmt.Errorf("attach to the helper: %w", err)
+		return fmt.Errorf("attach to the helper container: %w", err)
 	}
 	defer helper.Close()
 	defer context.AfterFunc(ctx, helper.Close)()
 	if _, err = d.client.ContainerStart(ctx, id, client.ContainerStartOptions{}); err != nil {
-		return fmt.Errorf("start the helper: %w", err)
+		return fmt.Errorf("start the helper container: %w", err)
 	}
 	return talk(helper.HijackedResponse)
 }

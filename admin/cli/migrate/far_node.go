@@ -101,7 +101,7 @@ func hear(who string, from io.Reader, to io.Writer) (result api.MigrateResult, e
 		return result, fmt.Errorf("read from %s: %w", who, err)
 	}
 	if json.Unmarshal(stderr.Bytes(), &result) != nil {
-		return result, fmt.Errorf("%s ended without a result: %.500q", who, stderr.String())
+		return result, fmt.Errorf("%s finished without a result: %.500q", who, stderr.String())
 	}
 	if result.Error != "" {
 		return result, errors.New(result.Error)

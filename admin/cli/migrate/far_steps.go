@@ -121,7 +121,7 @@ func (d *FarDocker) dir(ctx context.Context, name string, create bool) (string, 
 	}
 	found, err := d.client.VolumeInspect(ctx, name, client.VolumeInspectOptions{})
 	if err == nil && !plain(found.Volume) {
-		err = fmt.Errorf("volume %s has a driver or options in Docker", name)
+		err = fmt.Errorf("volume %s has a driver or options in Docker, so it cannot be copied", name)
 	}
 	return found.Volume.Mountpoint, err
 }
@@ -130,7 +130,7 @@ func (d *FarDocker) dir(ctx context.Context, name string, create bool) (string, 
 // not return them.
 func (d *FarDocker) Values(ctx context.Context, dir, unlockKey string) (values dockerraft.Contents, err error) {
 	if err = d.Check(ctx); err != nil {
-		return values, fmt.Errorf("read the secrets and logins on %s: %w", d.Host, err)
+		return values, fmt.Errorf("read the secrets and registry logins on %s: %w", d.Host, err)
 	}
 	var text bytes.Buffer
 	errand := api.MigrateErrand{MigrateStep: api.MigrateStep{Action: api.MigrateValues}, Dir: dir}
@@ -144,7 +144,7 @@ func (d *FarDocker) Values(ctx context.Context, dir, unlockKey string) (values d
 		err = json.Unmarshal(text.Bytes(), &values)
 	}
 	if err != nil {
-		return values, fmt.Errorf("read the secrets and logins in %s on %s: %w", dir, d.Host, err)
+		return values, fmt.Errorf("read the secrets and registry logins in %s on %s: %w", dir, d.Host, err)
 	}
 	return values, nil
 }

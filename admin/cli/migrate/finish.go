@@ -29,7 +29,7 @@ func (s *session) finish(ctx context.Context, _ []string) error {
 		return err
 	}
 	if left := plan.Make(plan.Input{Docker: st.Docker}).Groups; len(left) > 0 {
-		return errors.New("there are services left in Docker: remove them, or run " + s.command("move", &entry{Group: left[0]}))
+		return errors.New("there are services left in Docker: remove them, or run: " + s.command("move", &entry{Group: left[0]}))
 	}
 	f := plan.MakeFinish(st.Input, groups)
 	if len(f.Refusals) > 0 {
@@ -44,15 +44,15 @@ func (s *session) finish(ctx context.Context, _ []string) error {
 	}
 	for _, d := range s.far {
 		if err = d.Tidy(ctx); err != nil {
-			return fmt.Errorf("remove the helper on %s: %w", d.Host, err)
+			return fmt.Errorf("remove the helper container on %s: %w", d.Host, err)
 		}
 	}
-	s.say("All services have moved, and nothing of Docker's was deleted.")
+	s.say("All services have moved, and none of Docker's data was deleted.")
 	s.showFindings(f.Findings)
-	s.say("Removing Docker ends the way back, and stops its plain containers. When you have a backup from Skep, run this on each machine of Docker's:")
+	s.say("Removing Docker stops its standalone containers, and you can no longer move back. Once you have a backup from Skep, run this on each Docker machine:")
 	s.say("  systemctl disable --now docker.socket docker")
 	s.say("Then add unix:///run/docker.sock to admin.listen in the node files, if programs expect Docker's socket.")
-	s.say("Once you need nothing of what stayed behind, delete %s and %s to free the space.", st.Docker.Root, s.flags.journalDir)
+	s.say("When you no longer need any data that was left in Docker, delete %s and %s to free disk space.", st.Docker.Root, s.flags.journalDir)
 	return nil
 }
 

@@ -33,7 +33,7 @@ func (s *swarms) copyImages(ctx context.Context, st *state, g *plan.Group) error
 			if err == nil {
 				continue
 			}
-			s.say("  %v: taking Docker's copy", err)
+			s.say("  %v: copying the image from Docker instead", err)
 		}
 		if err := s.takeImage(ctx, st, service, loaded); err != nil {
 			return fmt.Errorf("image of service %s: %w", service.Spec.Name, err)

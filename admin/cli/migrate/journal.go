@@ -79,12 +79,12 @@ func open(dir, docker, skep string) (j *journal, err error) {
 	// The phases of other swarms would make the command remove and overwrite the wrong things here.
 	ofOtherSwarms := j.Docker != docker || j.Skep != skep
 	if err == nil && ofOtherSwarms {
-		err = errors.New("it is of other swarms: name another directory with --journal")
+		err = errors.New("the journal belongs to a migration between other swarms: specify another directory with --journal")
 	}
 	for _, e := range j.Moves {
 		if err == nil && e.stage().verb == "" {
 			// Without the phase, we cannot tell which side has the newest data.
-			err = fmt.Errorf("%s is in the phase %q, which this version does not know: use the version that began its move", title(&e.Group), e.Phase)
+			err = fmt.Errorf("%s is in the phase %q, which this version of Skep does not know: use the version that started the move", title(&e.Group), e.Phase)
 		}
 	}
 	if err != nil {
@@ -122,5 +122,5 @@ func checkNames(verb string, g *plan.Group, names []string) error {
 	if slices.Equal(slices.Compact(slices.Sorted(slices.Values(names))), g.Names) {
 		return nil
 	}
-	return fmt.Errorf("one command takes one group, which is all that shares networks or volumes: run skep migrate %s %s", verb, title(g))
+	return fmt.Errorf("services that share networks or volumes move together, and each command must name exactly one such group: run 'skep migrate %s %s'", verb, title(g))
 }

@@ -23,7 +23,7 @@ func lock(dir string) (*os.File, error) {
 		return nil, err
 	}
 	if err = unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB); errors.Is(err, unix.EWOULDBLOCK) {
-		err = errors.New("another skep migrate is running")
+		err = errors.New("another 'skep migrate' command is running")
 	}
 	if err != nil {
 		_ = f.Close()

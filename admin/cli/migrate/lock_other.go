@@ -8,5 +8,5 @@ import (
 )
 
 func lock(string) (*os.File, error) {
-	return nil, errors.New("only plan works from here: run this on Linux")
+	return nil, errors.New("only 'skep migrate plan' works on this operating system: run this command on Linux")
 }

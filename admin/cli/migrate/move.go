@@ -43,7 +43,7 @@ func (s *session) move(ctx context.Context, names []string) (err error) {
 		// The services do not work in Skep. If the user has interrupted the command, that is not known.
 		return s.retreat(ctx, e, failed)
 	case err != nil:
-		return fmt.Errorf("%w\n%s has the newest data. Run this command again to go on, or return to Docker with: %s", err, e.stage().newest, s.command("back", e))
+		return fmt.Errorf("%w\n%s has the newest data. Run this command again to continue, or return to Docker with: %s", err, e.stage().newest, s.command("back", e))
 	}
 	s.say("%s runs in Skep.", title(&e.Group))
 	return nil
@@ -52,7 +52,7 @@ func (s *session) move(ctx context.Context, names []string) (err error) {
 // checkUnchecked refuses the option --unchecked of a resumed move if it names nothing of the group.
 func (s *session) checkUnchecked(e *entry) error {
 	if len(s.flags.unchecked) > 0 && len(e.Checked(s.flags.unchecked)) == len(e.Services) {
-		return fmt.Errorf("--unchecked %s: want a stack or service of %s", strings.Join(s.flags.unchecked, ","), title(&e.Group))
+		return fmt.Errorf("--unchecked %s: expected a stack or service that is part of %s", strings.Join(s.flags.unchecked, ","), title(&e.Group))
 	}
 	return nil
 }
@@ -65,7 +65,7 @@ func (s *session) checkMoved(ctx context.Context, e *entry, names []string) erro
 	}
 	for _, g := range plan.Make(plan.Input{Docker: d}).Groups {
 		if s.journal.find(g.Names) == e {
-			return fmt.Errorf("%s has moved, but Docker has service %s since: remove it there, and deploy it to Skep", title(&e.Group), g.Services[0].Spec.Name)
+			return fmt.Errorf("%s has already moved, but service %s has since been created in Docker: remove it there, and deploy it to Skep", title(&e.Group), g.Services[0].Spec.Name)
 		}
 	}
 	return checkNames("move", &e.Group, names)
@@ -80,14 +80,14 @@ func (s *session) begin(ctx context.Context, names []string) (*entry, error) {
 	}
 	i := slices.IndexFunc(st.Groups, func(g plan.Group) bool { return slices.Contains(g.Names, names[0]) || g.Has(names[0]) })
 	if i < 0 {
-		return nil, fmt.Errorf("no stack or service %s can move from Docker: see skep migrate plan", names[0])
+		return nil, fmt.Errorf("no stack or service %s can move from Docker: see 'skep migrate plan'", names[0])
 	}
 	e := &entry{Group: st.Groups[i], Round: newRound()}
 	if err = s.ready(ctx, st, &e.Group, names); err != nil {
 		return nil, err
 	}
 	if e.Answers, err = s.noteAnswers(ctx, st.Docker, &e.Group); err != nil {
-		return nil, refused([]string{"what answers in Docker could not be found out: " + err.Error()})
+		return nil, refused([]string{"cannot test which ports and connections work in Docker: " + err.Error()})
 	}
 	for _, service := range e.Services {
 		if st.values.Logins[service.ID] != "" {
@@ -133,7 +133,7 @@ func (s *swarms) checkUnchanged(ctx context.Context, g *plan.Group) error {
 			return nil
 		}
 	}
-	return refused([]string{title(g) + " has changed in Docker during the copy: run this again"})
+	return refused([]string{title(g) + " has changed in Docker during the copy: run this command again"})
 }
 
 // stop removes the services from Docker, and makes the last copy once no container can write any more.
@@ -141,7 +141,7 @@ func (s *session) stop(ctx context.Context, st *state, e *entry) error {
 	// A resumed move may find a service that was updated meanwhile. Removing it would lose that update,
 	// because the journal has the former spec.
 	if name := e.Changed(st.Docker); name != "" {
-		return fmt.Errorf("service %s has another spec or node in Docker since this move began: go back, and move again", name)
+		return fmt.Errorf("the spec or node of service %s has changed in Docker since this move started: run 'skep migrate back', and then move it again", name)
 	}
 	s.say("Removing the services from Docker")
 	if err := s.removeFromDocker(ctx, e); err != nil {
@@ -166,7 +166,7 @@ func (s *swarms) removeFromDocker(ctx context.Context, e *entry) error {
 
 // place renames the last copies into local volumes of the nodes, and makes them volumes of the swarm.
 func (s *session) place(ctx context.Context, st *state, e *entry) error {
-	s.say("Making the copies volumes of Skep")
+	s.say("Creating Skep's volumes from the copies")
 	// If somebody has deployed the services to Docker again, the copies are outdated.
 	if err := s.docker.checkAbsent(ctx, &e.Group); err != nil {
 		return err
@@ -233,7 +233,7 @@ func (s *swarms) create(ctx context.Context, st *state, e *entry, in engine, spe
 		}
 		login := st.values.Logins[e.Services[i].ID]
 		if login == "" && slices.Contains(e.Logins, spec.Name) {
-			s.say("  Docker no longer has the registry login of %s: set it with service update --with-registry-auth", spec.Name)
+			s.say("  Docker no longer has the registry login of %s: set it with 'docker service update --with-registry-auth'", spec.Name)
 		}
 		created, err := in.ServiceCreate(ctx, client.ServiceCreateOptions{Spec: spec, EncodedRegistryAuth: login})
 		if err != nil {

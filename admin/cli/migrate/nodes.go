@@ -59,7 +59,7 @@ func (s *swarms) step(ctx context.Context, st *state, step api.MigrateStep) (res
 	m, ok := st.Skep.Machines[step.DockerNode]
 	host := st.Docker.Hostname(step.DockerNode)
 	if !ok {
-		return result, fmt.Errorf("on %s, Skep or Docker does not answer", host)
+		return result, fmt.Errorf("on %s, Skep or Docker does not respond", host)
 	}
 	node := FarNode{Manager: s.skep, ID: m.Node.ID}
 	if s.remote() {
@@ -126,7 +126,7 @@ func inDocker(d plan.Docker, answers []answer, g *plan.Group) string {
 	for _, n := range d.Nodes {
 		i := slices.IndexFunc(answers, func(a answer) bool { return a.err == nil && a.DockerNode == n.ID })
 		if i < 0 {
-			return "Skep or Docker does not answer on " + n.Description.Hostname
+			return "Skep or Docker does not respond on " + n.Description.Hostname
 		}
 		if name := firstOf(answers[i].Docker, g); name != "" {
 			return "Docker still has container " + name + " on " + n.Description.Hostname
@@ -139,7 +139,7 @@ func inDocker(d plan.Docker, answers []answer, g *plan.Group) string {
 func inSkep(answers []answer, g *plan.Group) string {
 	for _, a := range answers {
 		if a.err != nil {
-			return "Skep does not answer on " + a.Node.Description.Hostname
+			return "Skep does not respond on " + a.Node.Description.Hostname
 		}
 		if name := firstOf(a.Skep, g); name != "" {
 			return "Skep still has container " + name + " on " + a.Node.Description.Hostname

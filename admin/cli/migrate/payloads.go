@@ -83,7 +83,7 @@ func (s *session) copyPayload(there payloads, id string, a swarm.Annotations, cr
 			return fmt.Errorf("%s %s: %w", there.kind, a.Name, err)
 		}
 	case !isOurCopy:
-		return fmt.Errorf("the %s %s in Skep is not a copy of Docker's: remove it with skep %[1]s rm %[2]s", there.kind, a.Name)
+		return fmt.Errorf("the %s %s in Skep is not a copy of Docker's: remove it with 'skep %[1]s rm %[2]s'", there.kind, a.Name)
 	}
 	s.journal.Copied[id] = true
 	return nil

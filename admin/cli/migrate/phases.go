@@ -68,13 +68,13 @@ func stages() []stage {
 		// on either side. Nothing has mounted them, so they equal Docker's.
 		{
 			phase: placing, verb: "move", newest: nameOfDocker, work: (*session).place, next: starting, back: abandoning,
-			state: "neither side runs it, and Skep's volumes are being made",
+			state: "it runs in neither swarm, and Skep's volumes are being created",
 		},
 		// Skep's services are created and checked. A crash leaves some of them running, and any may have
 		// written, so Docker's volumes count as outdated from here on.
 		{
 			phase: starting, verb: "move", newest: nameOfSkep, work: (*session).start, next: moved, back: returning,
-			state: "it has left Docker, and has not answered in Skep yet",
+			state: "it has left Docker, and has not passed its checks in Skep yet",
 		},
 		// Skep runs the group. Docker's volumes are as they were at the move.
 		{phase: moved, verb: "move", newest: nameOfSkep, back: returning},
@@ -88,7 +88,7 @@ func stages() []stage {
 		// outdated, so only Skep has all the newest data. A mark on each keeps it from being exchanged twice.
 		{
 			phase: swapping, verb: "back", newest: nameOfSkep, work: (*session).swap, next: restarting, back: swapping,
-			state: "neither side runs it, and Docker's volumes are being replaced",
+			state: "it runs in neither swarm, and Docker's volumes are being replaced",
 		},
 		// Docker's services are created, and once they run, Skep's volumes are removed. A crash leaves some
 		// services running, and any may have written. So nothing is copied from Skep again.
@@ -100,7 +100,7 @@ func stages() []stage {
 		// leaves some of them running on Docker's own volumes, which have been the newest all along.
 		{
 			phase: abandoning, verb: "back", newest: nameOfDocker, work: (*session).abandonMove, next: home, back: abandoning,
-			state: "its move was given up, and its services are being created in Docker",
+			state: "its move was canceled, and its services are being created in Docker",
 		},
 	}
 }
@@ -139,5 +139,5 @@ func (s *session) enter(ctx context.Context, e *entry, p phase) error {
 
 // unfinished returns the error for a group that an interrupted command has left in the middle of a move.
 func (s *session) unfinished(e *entry) error {
-	return fmt.Errorf("an earlier command was interrupted: first run %s", s.command(e.stage().verb, e))
+	return fmt.Errorf("an earlier command was interrupted; finish it first by running: %s", s.command(e.stage().verb, e))
 }

@@ -94,9 +94,9 @@ func (p probers) probe(ctx context.Context, requests map[string]api.MigrateProbe
 			case errors.Is(err, apiclient.ErrNoRoute):
 				return nil
 			case err != nil:
-				return fmt.Errorf("ask node %s: %w", node, err)
+				return fmt.Errorf("query node %s: %w", node, err)
 			case len(result.Outcomes) != len(request.Dials):
-				return fmt.Errorf("node %s has answered for %d of %d connections", node, len(result.Outcomes), len(request.Dials))
+				return fmt.Errorf("node %s returned results for %d of %d test connections", node, len(result.Outcomes), len(request.Dials))
 			}
 			mu.Lock()
 			defer mu.Unlock()
@@ -197,5 +197,5 @@ func (v verdict) String() string {
 	if more := len(lines) - maxFailures; more > 0 {
 		lines = append(lines[:maxFailures:maxFailures], fmt.Sprintf("and %d more", more))
 	}
-	return "this does not answer:\n  " + strings.Join(lines, "\n  ")
+	return "these checks failed:\n  " + strings.Join(lines, "\n  ")
 }

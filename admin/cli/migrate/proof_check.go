@@ -63,7 +63,7 @@ func (c Check) String() string {
 	switch c.Kind {
 	case PortCheck, NearPortCheck:
 		if c.Port.PublishedPort == 0 {
-			return fmt.Sprintf("the port for %d of %s", c.Port.TargetPort, c.Service)
+			return fmt.Sprintf("the published port for target port %d of %s", c.Port.TargetPort, c.Service)
 		}
 		return fmt.Sprintf("port %d of %s", c.Port.PublishedPort, c.Service)
 	case OutboundCheck:

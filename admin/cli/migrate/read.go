@@ -19,9 +19,9 @@ import (
 	"skep/admin/dockerraft"
 )
 
-var errRemote = errors.New("secrets and logins are in the files of Docker's manager: run prepare and move on that machine, as root, or move to other machines with --node")
+var errRemote = errors.New("secrets and registry logins can only be read from the files of Docker's manager: run 'skep migrate prepare' and 'skep migrate move' on that machine as root, or move to other machines with --node")
 
-var errNotRead = errors.New("secrets and logins were not checked: prepare reads them by a container on Docker's manager")
+var errNotRead = errors.New("secrets and registry logins were not checked: 'skep migrate prepare' reads them with a helper container on Docker's manager")
 
 // readDocker returns the state of Docker's swarm.
 func (s *swarms) readDocker(ctx context.Context) (plan.Docker, error) {
@@ -158,7 +158,7 @@ func (s *session) readValues(ctx context.Context, d plan.Docker) (dockerraft.Con
 	}
 	values, err := dockerraft.Read(os.DirFS(dir), key.Key)
 	if err != nil {
-		return values, fmt.Errorf("read the secrets and logins in %s, which needs root on Docker's manager: %w", dir, err)
+		return values, fmt.Errorf("read the secrets and registry logins in %s, which needs root on Docker's manager: %w", dir, err)
 	}
 	return values, nil
 }
@@ -181,7 +181,7 @@ func (s *session) read(ctx context.Context, withSkep bool) (st *state, err error
 	someMoved := s.journal != nil && len(s.journal.Moves) > 0
 	for name := range s.flags.homes {
 		if !slices.Contains(names, name) && !someMoved {
-			return nil, fmt.Errorf("--volume %s: no service of Docker mounts that volume", name)
+			return nil, fmt.Errorf("--volume %s: no service in Docker mounts that volume", name)
 		}
 	}
 	if withSkep {
@@ -227,7 +227,7 @@ func (s *swarms) seen(ctx context.Context, d plan.Docker) map[string][]api.Surve
 // checkValues fails if a secret or a service was not found in the Raft directory. dockerraft skips the
 // records that it cannot read, and a follower's log may lag.
 func (st *state) checkValues() error {
-	const advice = "is not in the Raft log of this manager: run this again, or on Docker's leader"
+	const advice = "is not in the Raft log of this manager: run this command again, or run it on Docker's leader"
 	for _, o := range st.Secrets {
 		if st.values.Secrets[o.ID] == nil {
 			return fmt.Errorf("secret %s %s", o.Spec.Name, advice)

@@ -22,16 +22,16 @@ func (s *session) retreat(ctx context.Context, e *entry, failed unprovenError) e
 	failure := fmt.Errorf("%s does not work in Skep as it did in Docker: %w", title(&e.Group), failed.error)
 	if why := s.written(ctx, e); why != "" {
 		return fmt.Errorf("%w\n%s, so Skep has the newest data, and keeps the services. Docker's volumes are as they were before the move.\n"+
-			"  to check again once that is mended:  %s\n  to accept it as it is:               %s\n  to return with the newest data:      %s",
+			"  to check again once that is fixed:   %s\n  to accept it as it is:               %s\n  to return with the newest data:      %s",
 			failure, why, s.command("move", e), s.command("move", e, "--unchecked", strings.Join(e.Names, ",")), s.command("back", e))
 	}
-	s.say("Going back, because it does not work in Skep, and Skep has written to no volume")
+	s.say("Moving back to Docker, because the checks failed in Skep and no volume has been written to")
 	// The user may have chosen a short timeout to notice a failure soon. It must not cut the move back short.
 	s.timeout = max(s.timeout, defaultTimeout)
 	if err := s.goBack(ctx, e); err != nil {
-		return fmt.Errorf("%w\nThe way back has failed, too: %w", failure, err)
+		return fmt.Errorf("%w\nMoving back to Docker also failed: %w", failure, err)
 	}
-	return fmt.Errorf("%w\nIt runs in Docker again, with its data. Mend that and move again, or accept it with --unchecked", failure)
+	return fmt.Errorf("%w\nIt runs in Docker again, with its data. Fix the problem and move again, or skip the checks with --unchecked", failure)
 }
 
 // written says why Skep may have data of a group that Docker lacks, or returns "" if it has none. A volume

@@ -65,7 +65,7 @@ func (s *session) showGroup(st *state, g *plan.Group) {
 		}
 		s.say("  volume:   %s on %s%s", v.Name, st.Docker.Hostname(v.Node), measured)
 	}
-	s.say("  pause:    about %s%s, and the time that the programs take to stop and start", g.Pause(), perSize(st, g))
+	s.say("  pause:    about %s%s, plus the time that the containers take to stop and start", g.Pause(), perSize(st, g))
 	s.showFindings(g.Findings)
 }
 
@@ -76,20 +76,20 @@ func perSize(st *state, g *plan.Group) string {
 	case g.Remote && st.Skep == nil:
 		return ", 100s for each GB that changes after the first copy at 100 Mbit/s"
 	case g.Remote:
-		return " if all data changes after the first copy and crosses this machine at 100 Mbit/s"
+		return " if all data changes after the first copy and is relayed through this machine at 100 Mbit/s"
 	case st.Skep == nil:
-		return ", up to 10s for each GB"
+		return ", up to 10s for each GB of volume data"
 	}
 	return ""
 }
 
 func (s *session) showNextStep(why error) {
 	s.say("")
-	s.say("The machines and their volumes were not checked, nor the containers of machines that only a node can ask: %v", why)
+	s.say("The machines and their volumes were not checked, nor were containers that only a Skep node on their machine can list: %v", why)
 	if s.remote() {
-		s.say("Make the new machines a swarm of Skep, and name one of its managers with --host or --context.")
+		s.say("Create a Skep swarm on the new machines, and specify one of its managers with --host or --context.")
 		return
 	}
-	s.say("Install Skep on each machine, open TCP port 2378 and UDP port 4790 between them, and begin its swarm with:")
+	s.say("Install Skep on each machine, open TCP port 2378 and UDP port 4790 between them, and create the Skep swarm with:")
 	s.say("  skep swarm init --listen-addr 0.0.0.0:2378 --data-path-port 4790")
 }

@@ -23,7 +23,7 @@ func (s *session) openFar(ctx context.Context, cli command.Cli) error {
 	j := cmp.Or(s.journal, &journal{})
 	if len(s.targets)+len(j.Targets) == 0 {
 		if len(s.flags.via) > 0 {
-			return errors.New("--via is for a move to other machines: name them with --node OLD=NEW")
+			return errors.New("--via only applies to a move to other machines: specify them with --node OLD=NEW")
 		}
 		return nil
 	}
@@ -96,9 +96,9 @@ func (s *swarms) surveyFar(ctx context.Context, answers []answer) {
 		switch d := s.source(host); {
 		case a.err != nil, a.DockerError != "":
 		case d == nil:
-			a.DockerError = "no --node names it"
+			a.DockerError = "no --node option names this node"
 		case named[host] > 1:
-			a.DockerError = "several nodes of Skep have that host name"
+			a.DockerError = "several Skep nodes have that host name"
 		default:
 			all.Go(func() {
 				if err := d.Survey(ctx, &a.MigrateSurvey); err != nil {

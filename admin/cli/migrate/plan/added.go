@@ -33,11 +33,11 @@ func (g *Group) Since(now Present) (lines []string) {
 		name := moved.Spec.Name
 		s, exists := now.Services[name]
 		if !exists {
-			lines = append(lines, "service "+name+" is not in Skep, and returns all the same")
+			lines = append(lines, "service "+name+" no longer exists in Skep, but is recreated in Docker anyway")
 			continue
 		}
 		if parts := changes(moved, s, now); len(parts) > 0 {
-			lines = append(lines, "service "+name+" returns without the changes to its "+strings.Join(parts, ", "))
+			lines = append(lines, "service "+name+" moves back without the changes to its "+strings.Join(parts, ", "))
 		}
 		for _, m := range namedVolumes(s.Spec) {
 			if len(optionsOf(m)) == 0 && !slices.ContainsFunc(g.Volumes, func(v Volume) bool { return v.Name == m.Source }) {
@@ -47,7 +47,7 @@ func (g *Group) Since(now Present) (lines []string) {
 	}
 	for _, name := range sortedKeys(now.Services) {
 		if spec := now.Services[name].Spec; !g.Has(name) && g.ties(spec, now) {
-			lines = append(lines, "service "+name+" stays in Skep"+volumesOf(spec)+", and cannot reach the services that return")
+			lines = append(lines, "service "+name+" stays in Skep"+volumesOf(spec)+", and cannot reach the services that move back to Docker")
 		}
 	}
 	return lines

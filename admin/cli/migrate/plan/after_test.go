@@ -39,12 +39,12 @@ func TestSince_NamesWhatDoesNotReturn(t *testing.T) {
 	}
 	for want, change := range map[string]func(*Present, *swarm.ServiceSpec){
 		"": added(func(*swarm.ServiceSpec) {}), // it has nothing to do with the group
-		"service cache stays in Skep, and cannot reach the services that return": added(func(s *swarm.ServiceSpec) { attach(s, "N") }),
-		"service db returns without the changes to its image, replicas": func(_ *Present, s *swarm.ServiceSpec) {
+		"service cache stays in Skep, and cannot reach the services that move back to Docker": added(func(s *swarm.ServiceSpec) { attach(s, "N") }),
+		"service db moves back without the changes to its image, replicas": func(_ *Present, s *swarm.ServiceSpec) {
 			s.TaskTemplate.ContainerSpec.Image, *s.Mode.Replicated.Replicas = "newer", 2
 		},
-		"service db returns without the changes to its secrets": func(p *Present, _ *swarm.ServiceSpec) { p.Created["K"] = time.Unix(1, 0) },
-		"service db returns without the changes to its mounts; volume up of db stays in Skep with its data": func(_ *Present, s *swarm.ServiceSpec) {
+		"service db moves back without the changes to its secrets": func(p *Present, _ *swarm.ServiceSpec) { p.Created["K"] = time.Unix(1, 0) },
+		"service db moves back without the changes to its mounts; volume up of db stays in Skep with its data": func(_ *Present, s *swarm.ServiceSpec) {
 			c := s.TaskTemplate.ContainerSpec
 			c.Mounts = append(c.Mounts, mount.Mount{Type: mount.TypeVolume, Source: "up", Target: "/up"})
 		},
@@ -74,8 +74,8 @@ func TestMakeFinish_DiscardsACopyOnlyBesideItsOriginal(t *testing.T) {
 	}{
 		{machine: "id-a", origin: "id-a", found: whole},
 		{machine: "id-a", found: whole},
-		{machine: "id-a", origin: "id-b", found: whole, kept: "the machine that it came from was not seen"},
-		{origin: "id-gone", kept: "the machine that it came from was not seen"},
+		{machine: "id-a", origin: "id-b", found: whole, kept: "the machine that it was copied from could not be checked"},
+		{origin: "id-gone", kept: "the machine that it was copied from could not be checked"},
 		{machine: "id-a", origin: "id-a", found: api.SurveyedVolume{Copied: 50}, kept: "Docker no longer has that volume"},
 		{machine: "id-a", origin: "id-a", found: api.SurveyedVolume{InDocker: true, Plain: true, Copied: 50}, kept: "is empty now"},
 	} {
@@ -94,7 +94,7 @@ func TestMakeFinish_LooksAtTheMachinesAndAtWhatHasMoved(t *testing.T) {
 	moved := Make(in).Groups
 	delete(in.Skep.Machines, "id-b")
 	got := fmt.Sprint(MakeFinish(in, moved).Findings)
-	for _, want := range []string{"on b, Skep or Docker does not answer", "service db has moved, and is no longer in Skep", "Docker on a has the only data"} {
+	for _, want := range []string{"on b, Skep or Docker does not respond", "service db has moved, and is no longer in Skep", "Docker on a has the only data"} {
 		if !strings.Contains(got, want) {
 			t.Errorf("want %q in %s", want, got)
 		}

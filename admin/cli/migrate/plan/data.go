@@ -60,19 +60,19 @@ func fate(in Input, m mount.Mount, copies []Volume) string {
 	}
 	switch {
 	case isDockerSocket(m):
-		return "is Docker's socket, and becomes Skep's"
+		return "is Docker's socket, and is replaced by Skep's socket"
 	case m.Type == mount.TypeBind:
 		return "is the path " + m.Source + ", " + stays
 	case m.Type == mount.TypeTmpfs, optionsOf(m)["type"] == "tmpfs":
-		return "is in memory, and begins empty as after every restart"
+		return "is in memory, and starts empty, as it does after every restart"
 	case m.Type != mount.TypeVolume:
 		return "is a mount of the type " + string(m.Type) + ", which does not move"
 	case m.Source == "":
-		return "is an anonymous volume: Docker deletes it with its task, and Skep begins with an empty one"
+		return "is an anonymous volume: Docker deletes it with its task, and Skep starts with an empty one"
 	case hostPath(m) != "":
 		return "is volume " + m.Source + " for " + hostPath(m) + ", " + stays
 	case len(optionsOf(m)) > 0:
-		return "is volume " + m.Source + " with options: Skep mounts the same place, and nothing is copied"
+		return "is volume " + m.Source + " with options: Skep mounts the same source, and nothing is copied"
 	}
 	return "is volume " + m.Source + ", " + fateOfVolume(in, m.Source, copies)
 }
@@ -94,11 +94,11 @@ func fateOfVolume(in Input, name string, copies []Volume) string {
 	case notCopied && takenInSkep:
 		return "which is not copied: Skep has a volume of that name"
 	case notCopied && placeUnknown:
-		return "which is looked for once the machines have nodes of Skep"
+		return "which cannot be located until Skep runs on the machines"
 	case notCopied:
 		return "which is not copied"
 	case len(others) > 0:
-		return "which is copied from " + in.Docker.hostnames(from) + ". What has that name on " + describe(in, name, others) + " stays in Docker"
+		return "which is copied from " + in.Docker.hostnames(from) + ". The volume with the same name on " + describe(in, name, others) + " stays in Docker"
 	}
 	return "which is copied from " + in.Docker.hostnames(from)
 }

@@ -26,7 +26,7 @@ type Finish struct {
 func MakeFinish(in Input, moved []Group) (f Finish) {
 	for _, n := range in.Docker.Nodes {
 		if _, ok := in.Skep.machine(n.ID); !ok {
-			f.refuse("on %s, Skep or Docker does not answer: bring it back, or remove it with docker node rm", n.Description.Hostname)
+			f.refuse("on %s, Skep or Docker does not respond: bring the node back, or remove it with 'docker node rm'", n.Description.Hostname)
 		}
 	}
 	for _, m := range in.Skep.Nodes {
@@ -60,7 +60,7 @@ func (f *Finish) addCopy(in Input, m Machine, c api.SurveyedCopy) {
 		// The data has become a volume, so only its records are deleted.
 	case !inSwarm, fromOtherMachine:
 		// The survey is not of the machine with the original, which may be gone for good.
-		why = "the machine that it came from was not seen"
+		why = "the machine that it was copied from could not be checked"
 	case !original.InDocker || !original.Plain:
 		why = "Docker no longer has that volume"
 	case original.Size == 0 && original.Copied > 0:
@@ -78,7 +78,7 @@ func (f *Finish) addCopy(in Input, m Machine, c api.SurveyedCopy) {
 // Docker. The user should know that before deleting Docker's data.
 func (f *Finish) checkMoved(in Input, g *Group) {
 	if err := g.CheckReferences(in.Docker); err != nil {
-		f.note("there is no way back: %v", err)
+		f.note("moving back to Docker is no longer possible: %v", err)
 	}
 	for _, s := range g.Services {
 		if !slices.Contains(in.Skep.Services, s.Spec.Name) {
@@ -93,7 +93,7 @@ func (f *Finish) checkMoved(in Input, g *Group) {
 		inSkep := slices.Contains(in.Skep.Volumes, v.Name) || isLocalVolume
 		switch {
 		case !in.Docker.hasNode(v.Node):
-			f.note("there is no way back for volume %s: its machine has left Docker's swarm", v.Name)
+			f.note("volume %s can no longer move back: its machine has left Docker's swarm", v.Name)
 		case !inSkep && found.InDocker:
 			f.note("volume %s is no longer in Skep: Docker on %s has the only data, as it was before the move", v.Name, host)
 		case !found.InDocker:

@@ -39,7 +39,7 @@ func (g *Group) checkPaths(in Input, s swarm.Service) {
 		machine, _ := in.Skep.machine(node)
 		for _, m := range mountsOf(s.Spec) {
 			if needsPath(m) && slices.Contains(machine.Lacks, m.Source) {
-				g.refuse("service %s mounts %s, which %s does not have: provide it there", s.Spec.Name, m.Source, machine.Node.Description.Hostname)
+				g.refuse("service %s mounts %s, which %s does not have: create that path there", s.Spec.Name, m.Source, machine.Node.Description.Hostname)
 			}
 		}
 	}
@@ -71,7 +71,7 @@ func (p *Plan) checkSubnets(in Input, n network.Network) {
 		for _, own := range n.IPAM.Config {
 			overlaps := slices.ContainsFunc(other.IPAM.Config, func(c network.IPAMConfig) bool { return c.Subnet.Overlaps(own.Subnet) })
 			if overlaps && other.Name != n.Name {
-				p.refuse("network %s needs %s, which network %s has in Skep: remove that one, and create it again with another --subnet", n.Name, own.Subnet, other.Name)
+				p.refuse("network %s needs the subnet %s, which overlaps network %s in Skep: remove the network in Skep, and create it again with another --subnet", n.Name, own.Subnet, other.Name)
 			}
 		}
 	}

@@ -62,7 +62,7 @@ func (s Service) tie() string {
 	case c == nil || s.Spec.Mode.Replicated == nil:
 		// Only the tasks of a replicated service can end up on another machine.
 	case slices.ContainsFunc(c.Mounts, writesToMachine):
-		return "writes to a path of"
+		return "writes to a host path on"
 	case e != nil && slices.ContainsFunc(e.Ports, ofMachine):
 		return "publishes a port only on"
 	}

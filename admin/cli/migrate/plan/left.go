@@ -108,7 +108,7 @@ func (p *Plan) addStaying(in Input) {
 		case isJob(s.Spec):
 			p.run("job %s stays in Docker, because creating it would run it again: the next deployment creates it in Skep", s.Spec.Name)
 		case in.Docker.stays(s):
-			p.run("service %s has ended, and stays in Docker, because creating it would run it again. So would the next deployment: "+
+			p.run("service %s has finished, and stays in Docker, because creating it would run it again. The next deployment would also run it: "+
 				"take it out of the stack file if it must not run twice", s.Spec.Name)
 		default:
 			continue
@@ -149,9 +149,9 @@ func (p *Plan) checkOptions(in Input) {
 		noSuchContainer := in.Skep != nil && !in.hasPlain(name)
 		switch {
 		case isData && !validData:
-			p.refuse("--leave %s: want the name of a service, a colon, and the path in its containers", what)
+			p.refuse("--leave %s: expected SERVICE:PATH, where PATH is the mount point in the service's containers", what)
 		case !isData && noSuchContainer:
-			p.refuse("--leave %s: Docker runs no plain container of that name, and data is named as SERVICE:PATH", what)
+			p.refuse("--leave %s: Docker runs no standalone container with that name; to leave a service's data behind, specify SERVICE:PATH", what)
 		}
 	}
 }

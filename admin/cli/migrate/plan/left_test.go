@@ -62,10 +62,10 @@ func TestMake_RunsNothingAgainThatHasEnded(t *testing.T) {
 		states    []swarm.TaskState
 		want      string
 	}{
-		{"none", []swarm.TaskState{"complete"}, "seed has ended, and stays"},
-		{"none", []swarm.TaskState{"failed"}, "seed has ended, and stays"},
-		{"on-failure", []swarm.TaskState{"complete", "complete"}, "seed has ended, and stays"},
-		{"none", []swarm.TaskState{"complete", "running"}, "some tasks of service seed have ended"},
+		{"none", []swarm.TaskState{"complete"}, "seed has finished, and stays"},
+		{"none", []swarm.TaskState{"failed"}, "seed has finished, and stays"},
+		{"on-failure", []swarm.TaskState{"complete", "complete"}, "seed has finished, and stays"},
+		{"none", []swarm.TaskState{"complete", "running"}, "some tasks of service seed have finished"},
 		{"on-failure", []swarm.TaskState{"failed"}, "moves"},
 		{"any", []swarm.TaskState{"complete"}, "moves"},
 		{"none", []swarm.TaskState{"running"}, "moves"},
@@ -158,7 +158,7 @@ func TestMake_LeavesAServiceWhoseAttemptsAreUsedUp(t *testing.T) {
 	in := sample()
 	db(&in).TaskTemplate.RestartPolicy = &swarm.RestartPolicy{MaxAttempts: new(uint64(3))}
 	in.Docker.Tasks[0].Status.State, in.Docker.Tasks[0].DesiredState = swarm.TaskStateFailed, swarm.TaskStateShutdown
-	if got := said(Make(in)); !strings.Contains(got, "db has ended, and stays") || !strings.Contains(got, "db:/data is volume pg, which is not copied") {
+	if got := said(Make(in)); !strings.Contains(got, "db has finished, and stays") || !strings.Contains(got, "db:/data is volume pg, which is not copied") {
 		t.Error(got)
 	}
 }

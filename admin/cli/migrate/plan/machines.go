@@ -32,7 +32,7 @@ func (g *Group) addCopy(in Input, v Volume) {
 		g.refuse("Skep has a volume %s on %s already: remove it if you don't need its data", v.Name, m.Node.Description.Hostname)
 	}
 	if v.Shared {
-		g.note("volume %s gets the option shared, because several tasks may write to it: they all run on %s", v.Name, cmp.Or(in.Targets[host], host))
+		g.note("volume %s gets the option 'shared', because several tasks may write to it: they all run on %s", v.Name, cmp.Or(in.Targets[host], host))
 	}
 	v.Size = found.Size
 	g.Volumes = append(g.Volumes, v)
@@ -60,7 +60,7 @@ func (g *Group) checkMachine(m Machine) {
 		}
 	}
 	if need > m.Room {
-		g.refuse("the volumes need %s on %s, which has room for %s", units.HumanSize(float64(need)), m.Node.Description.Hostname, units.HumanSize(float64(m.Room)))
+		g.refuse("the volumes need %s on %s, which has disk space for only %s", units.HumanSize(float64(need)), m.Node.Description.Hostname, units.HumanSize(float64(m.Room)))
 	}
 }
 
@@ -72,7 +72,7 @@ func (g *Group) checkFirewalls(in Input) {
 	for _, n := range in.Docker.Nodes {
 		if m, _ := in.Skep.machine(n.ID); m.Firewall != "" {
 			g.refuse("on %s, Skep's %s", m.Node.Description.Hostname, m.Firewall)
-			g.note("make sure that the rules for Skep's containers last through a boot. If the firewall blocks them on purpose, move with --unchecked %s",
+			g.note("make sure that the firewall rules for Skep's containers persist after a reboot. If the firewall blocks them on purpose, move with --unchecked %s",
 				strings.Join(g.Names, ","))
 		}
 	}

@@ -65,7 +65,7 @@ func (p *Plan) addNodes(in Input) {
 	for _, n := range in.Docker.Nodes {
 		name := n.Description.Hostname
 		if n.Status.State != swarm.NodeStateReady {
-			p.refuse("node %s is %s in Docker, and may still run containers: bring it back, or remove it with docker node rm", name, n.Status.State)
+			p.refuse("node %s is %s in Docker, and may still run containers: bring it back, or remove it with 'docker node rm'", name, n.Status.State)
 		}
 		if n.Description.Platform.OS == "windows" {
 			p.refuse("node %s runs Windows, and Skep's nodes run Linux", name)
@@ -74,7 +74,7 @@ func (p *Plan) addNodes(in Input) {
 		if in.remote() {
 			p.checkTarget(in, n)
 		} else if in.Skep != nil && !found {
-			p.refuse("no node of Skep is on the machine %s%s", name, in.Skep.reason(name))
+			p.refuse("no Skep node runs on the machine %s%s", name, in.Skep.reason(name))
 		}
 		p.compareNode(n, m.Node, found)
 	}
@@ -106,7 +106,7 @@ func (p *Plan) compareNode(old, now swarm.Node, found bool) {
 		p.note("node %s has generic resources: add them to the node file", name)
 	}
 	if found && old.Spec.Role != now.Spec.Role {
-		p.note("node %s is a %s in Docker and a %s in Skep, which matters to constraints on node.role", name, old.Spec.Role, now.Spec.Role)
+		p.note("node %s is a %s in Docker and a %s in Skep, which affects constraints on node.role", name, old.Spec.Role, now.Spec.Role)
 	}
 }
 

@@ -104,22 +104,22 @@ func TestMake_RefusesByName(t *testing.T) {
 		"with a driver or options":                 onA(api.SurveyedVolume{InDocker: true}),
 		"Docker has no volume pg on a":             onA(api.SurveyedVolume{}),
 		"Skep has a volume pg on a":                onA(api.SurveyedVolume{InDocker: true, Plain: true, InSkep: true}),
-		"which has room for 100B":                  onA(api.SurveyedVolume{InDocker: true, Plain: true, Size: 101}),
+		"which has disk space for only 100B":       onA(api.SurveyedVolume{InDocker: true, Plain: true, Size: 101}),
 		"Skep has a volume pg already":             func(in *Input) { in.Skep.Volumes = []string{"pg"} },
 		"Skep has a service db":                    func(in *Input) { in.Skep.Services = []string{"db"} },
-		"no node of Skep is on the machine b":      func(in *Input) { delete(in.Skep.Machines, "id-b") },
+		"no Skep node runs on the machine b":       func(in *Input) { delete(in.Skep.Machines, "id-b") },
 		"node b is down":                           func(in *Input) { in.Docker.Nodes[1].Status.State = swarm.NodeStateDown },
 		"network lan: it has the driver macvlan":   func(in *Input) { attach(db(in), "n2") },
 		"loki":                                     func(in *Input) { db(in).TaskTemplate.LogDriver = &swarm.Driver{Name: "loki"} },
 		"is a plugin":                              func(in *Input) { db(in).TaskTemplate.ContainerSpec = nil },
 		"older than Docker 1.13":                   func(in *Input) { in.Docker.Legacy = map[string]bool{"db": true} },
-		"job dump has not ended": func(in *Input) {
+		"job dump has not finished": func(in *Input) {
 			attach(db(in), "n1")
 			job := addService(in, "dump", "id-b")
 			job.Mode = swarm.ServiceMode{GlobalJob: &swarm.GlobalJob{}}
 			attach(job, "n1")
 		},
-		"container shell on a has volume pg": func(in *Input) {
+		"container shell on a uses volume pg": func(in *Input) {
 			m := in.Skep.Machines["id-a"]
 			m.Docker = []api.SurveyedContainer{{Name: "shell", Volumes: map[string]string{"/mnt": "pg"}}}
 			in.Skep.Machines["id-a"] = m

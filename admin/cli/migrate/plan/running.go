@@ -60,22 +60,22 @@ func (g *Group) addRunning(in Input, s swarm.Service) {
 	hasReplicas := r != nil && r.Replicas != nil
 	switch {
 	case hasReplicas && *r.Replicas == 0:
-		g.run("%s is scaled to 0, and stays so in Skep", name)
+		g.run("%s is scaled to 0, and stays at 0 in Skep", name)
 	case len(nodes) == 0:
 		g.run("%s has no running task: Skep tries to start it, and the move does not wait for it", name)
 	case hasReplicas && *r.Replicas > uint64(len(nodes)):
-		g.run("%s has %d of %d tasks, on %s: Skep starts all, and the move waits for %[2]d", name, len(nodes), *r.Replicas, in.Docker.hostnames(nodes))
+		g.run("%s has %d of %d tasks, on %s: Skep starts all of them, and the move waits until %[2]d are running", name, len(nodes), *r.Replicas, in.Docker.hostnames(nodes))
 	case len(nodes) == 1:
-		g.run("%s has 1 task, on %s, and starts anew in Skep", name, in.Docker.hostnames(nodes))
+		g.run("%s has 1 task, on %s, and is restarted in Skep", name, in.Docker.hostnames(nodes))
 	default:
-		g.run("%s has %d tasks, on %s, and starts anew in Skep", name, len(nodes), in.Docker.hostnames(nodes))
+		g.run("%s has %d tasks, on %s, and is restarted in Skep", name, len(nodes), in.Docker.hostnames(nodes))
 	}
 	if ended, _ := in.Docker.ended(s); ended > 0 {
-		g.starts(in, name, "some tasks of service "+name+" have ended, and would run again", "Wait for the others, remove the service")
+		g.starts(in, name, "some tasks of service "+name+" have finished, and would run again in Skep", "Wait for the other tasks to finish, remove the service")
 	}
 	if in.Docker.runsFormerSpec(s) {
-		g.starts(in, name, fmt.Sprintf("the update of service %s has not ended (%s), and Skep would run only the new version", name, s.UpdateStatus.State),
-			"Let it end, run docker service rollback "+name)
+		g.starts(in, name, fmt.Sprintf("the update of service %s has not finished (%s), and Skep would run only the new version", name, s.UpdateStatus.State),
+			"Let the update finish, run 'docker service rollback "+name+"'")
 	}
 	g.checkAvailability(in, Service{Spec: s.Spec, Nodes: nodes})
 }
@@ -113,7 +113,7 @@ func (g *Group) checkAvailability(in Input, s Service) {
 	canStartElsewhere := hasOpenNode && !needsItsNodes
 	for _, node := range s.Nodes {
 		if command := in.closed(node); command != "" && !canStartElsewhere {
-			g.refuse("service %s must start on %s, which takes no new tasks: run %s", s.Spec.Name, in.Docker.Hostname(node), command)
+			g.refuse("service %s must start on %s, which accepts no new tasks: run '%s'", s.Spec.Name, in.Docker.Hostname(node), command)
 		}
 	}
 }
@@ -146,7 +146,7 @@ func (g *Group) checkContainers(in Input) {
 		// The last copy needs a volume that no container has, and the move stops only the group's own.
 		for _, v := range g.Volumes {
 			if v.Node == n.ID && slices.Contains(slices.Collect(maps.Values(c.Volumes)), v.Name) {
-				g.refuse("container %s on %s has volume %s: stop it", c.Name, host, v.Name)
+				g.refuse("container %s on %s uses volume %s: stop the container", c.Name, host, v.Name)
 			}
 		}
 		for _, network := range c.Networks {
@@ -160,7 +160,7 @@ func (g *Group) checkContainers(in Input) {
 // losesServices handles a plain container on one of the group's networks, which cannot reach the services once they
 // have moved. It refuses the group, unless the user has accepted that with --leave.
 func (g *Group) losesServices(in Input, container, host, network string) {
-	what := fmt.Sprintf("container %s on %s stays in Docker, and loses the services on network %s", container, host, network)
+	what := fmt.Sprintf("container %s on %s stays in Docker, and can no longer reach the services on network %s", container, host, network)
 	if slices.Contains(in.Leave, container) {
 		g.note("%s", what)
 	} else {
@@ -181,7 +181,7 @@ func (p *Plan) addContainers(in Input) {
 		if c.Service != "" {
 			return
 		}
-		p.run("container %s on %s is of no service, and stays in Docker", c.Name, n.Description.Hostname)
+		p.run("container %s on %s is not part of a service, and stays in Docker", c.Name, n.Description.Hostname)
 		for _, target := range sortedKeys(c.Volumes) {
 			p.data(c.Name, target, "is volume %s, which stays in Docker", c.Volumes[target])
 		}
@@ -194,7 +194,7 @@ func (p *Plan) addContainers(in Input) {
 			continue
 		}
 		for _, a := range t.NetworksAttachments {
-			p.run("a plain container on %s stays in Docker, and loses the services on network %s", in.Docker.Hostname(t.NodeID), a.Network.Spec.Name)
+			p.run("a standalone container on %s stays in Docker, and can no longer reach the services on network %s", in.Docker.Hostname(t.NodeID), a.Network.Spec.Name)
 		}
 	}
 }

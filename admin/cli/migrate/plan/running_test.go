@@ -35,7 +35,7 @@ func TestMake_SaysWhatBecomesOfEveryMount(t *testing.T) {
 	)
 	runs(&in, api.SurveyedContainer{Service: "db", Volumes: map[string]string{"/data": "pg", "/cache": "0a", "/data/base": "0b", "/nas": "nas"}})
 	got, want := Make(in).Groups[0].Data, []string{
-		"db:/data is volume pg, which is copied from a. What has that name on b (50B) stays in Docker",
+		"db:/data is volume pg, which is copied from a. The volume with the same name on b (50B) stays in Docker",
 		"db:/cache is an anonymous volume: Docker deletes it",
 		"db:/up is the path /srv/up, which stays where it is",
 		"db:/media is volume media for /mnt/media, which stays where it is",
@@ -57,8 +57,8 @@ func TestMake_SaysWhatRuns(t *testing.T) {
 		"wiki:/w is volume pages": func(in *Input) {
 			runs(in, api.SurveyedContainer{Name: "wiki", Volumes: map[string]string{"/w": "pages"}})
 		},
-		"is volume pg, which is looked for once": func(in *Input) { in.Skep, in.Docker.Tasks = nil, nil },
-		"container wiki on a is of no service": func(in *Input) {
+		"is volume pg, which cannot be located until": func(in *Input) { in.Skep, in.Docker.Tasks = nil, nil },
+		"container wiki on a is not part of a service": func(in *Input) {
 			in.Skep, in.Seen = nil, map[string][]api.SurveyedContainer{"id-a": {{Name: "wiki"}}}
 		},
 	} {
@@ -79,7 +79,7 @@ func TestMake_RefusesWhatWouldNotRunAsItDoes(t *testing.T) {
 		{refusal: "container db.1 on a is paused", accept: start, change: func(in *Input) {
 			runs(in, api.SurveyedContainer{Name: "db.1", Service: "db", Paused: true})
 		}},
-		{refusal: "the update of service db has not ended (paused)", accept: start, change: func(in *Input) {
+		{refusal: "the update of service db has not finished (paused)", accept: start, change: func(in *Input) {
 			in.Docker.Services[0].UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStatePaused}
 			in.Docker.Tasks[0].Spec.ContainerSpec = &swarm.ContainerSpec{Image: "former"}
 		}},
@@ -93,7 +93,7 @@ func TestMake_RefusesWhatWouldNotRunAsItDoes(t *testing.T) {
 			accept:  func(in *Input) { db(in).TaskTemplate.ContainerSpec.Mounts = nil }, // it can run on b
 		},
 		{refusal: "--start bd: Docker has no such service", accept: start, change: func(in *Input) { in.Start = []string{"bd"} }},
-		{refusal: "--leave db: Docker runs no plain", accept: func(in *Input) { in.Leave = nil }, change: func(in *Input) { in.Leave = []string{"db"} }},
+		{refusal: "--leave db: Docker runs no standalone", accept: func(in *Input) { in.Leave = nil }, change: func(in *Input) { in.Leave = []string{"db"} }},
 	} {
 		in := sample()
 		c.change(&in)

@@ -36,14 +36,14 @@ func (g *Group) checkService(in Input, s swarm.Service) {
 		g.refuse("Skep has a service %s already: remove one of the two", name)
 	}
 	if !strings.Contains(c.Image, "@") {
-		g.note("image %s has no digest: the one that Docker runs is copied, and pinned", c.Image)
+		g.note("image %s has no digest: the image that Docker currently runs is copied and pinned", c.Image)
 	}
 	ports := cmp.Or(s.Spec.EndpointSpec, &swarm.EndpointSpec{}).Ports
 	if slices.ContainsFunc(ports, func(p swarm.PortConfig) bool { return p.PublishedPort == 0 }) {
-		g.note("service %s publishes a port that the swarm chooses, and may get another", name)
+		g.note("service %s has an automatically assigned published port, which may be different in Skep", name)
 	}
 	if len(ports) > 0 && in.remote() {
-		g.note("the ports of service %s answer at the addresses of the new machines: send its clients there", name)
+		g.note("the ports of service %s will be published at the addresses of the new machines: point its clients there", name)
 	}
 	for _, m := range c.Mounts {
 		g.checkMount(in, name, m)
@@ -65,7 +65,7 @@ func (g *Group) checkEngineLabels(in Input, spec swarm.ServiceSpec) {
 			value := n.Description.Engine.Labels[key]
 			lacksLabel := found && m.Node.Description.Engine.Labels[key] != value
 			if lacksLabel && strings.Contains(constraints, "engine.labels."+key) {
-				g.refuse("service %s needs %s: %s under swarm.labels in the node file of %s", spec.Name, key, value, m.Node.Description.Hostname)
+				g.refuse("service %s needs the label '%s: %s' under swarm.labels in the node file of %s", spec.Name, key, value, m.Node.Description.Hostname)
 			}
 		}
 	}
@@ -123,10 +123,10 @@ func (g *Group) checkMount(in Input, service string, m mount.Mount) {
 	case m.Type == mount.TypeBind && in.remote():
 		g.note("service %s has a bind mount of %s, which does not move to other machines: provide it there before the move", service, m.Source)
 	case in.Docker.owns(m) && writesToMachine(m):
-		g.leaves(in, service, m.Target, "data in "+hostPath(m)+", which goes with Docker's directory, and is not in Skep's copy of any volume",
-			"Mount a volume by its name, or a directory elsewhere")
+		g.leaves(in, service, m.Target, "data in "+hostPath(m)+", which is inside Docker's data directory, and is not copied to Skep",
+			"Mount a named volume or a directory elsewhere")
 	case in.Docker.owns(m):
-		g.note("service %s goes on mounting %s, which is Docker's", service, hostPath(m))
+		g.note("service %s continues to mount %s, which belongs to Docker", service, hostPath(m))
 	case m.Type == mount.TypeVolume && m.Source == "":
 		g.leavesAnonymous(in, service, m.Target)
 	case m.Type == mount.TypeCluster, m.Type == mount.TypeImage, m.Type == mount.TypeNamedPipe:
@@ -147,7 +147,7 @@ func (g *Group) checkJobs(in Input) {
 		unfinished := func(t swarm.Task) bool { return t.ServiceID == job.ID && !object.Ended(t.Status.State) }
 		concernsGroup := isJob(job.Spec) && slices.ContainsFunc(g.Services, tied)
 		if concernsGroup && slices.ContainsFunc(in.Docker.Tasks, unfinished) {
-			g.refuse("job %s has not ended: wait for it, or remove it", job.Spec.Name)
+			g.refuse("job %s has not finished: wait for it, or remove it", job.Spec.Name)
 		}
 	}
 }

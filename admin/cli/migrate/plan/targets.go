@@ -22,11 +22,11 @@ func Targets(nodes []swarm.Node, kept, given map[string]string, away bool) (map[
 		changesPair := was != "" && was != now
 		switch {
 		case now == "":
-			return nil, fmt.Errorf("--node %s=: want the host name of a node of Skep", old)
+			return nil, fmt.Errorf("--node %s=: expected the host name of a Skep node", old)
 		case was != now && !HasHost(nodes, old):
 			return nil, fmt.Errorf("--node %s=%s: Docker's swarm has no node %[1]s", old, now)
 		case away && len(kept) == 0:
-			return nil, fmt.Errorf("--node %s=%s: services have moved on the same machines already, and the others must, too", old, now)
+			return nil, fmt.Errorf("--node %s=%s: some services have already moved to Skep on the same machines, so the rest cannot move to other machines", old, now)
 		case away && changesPair:
 			return nil, fmt.Errorf("--node %s=%s: services have moved with --node %[1]s=%[3]s already", old, now, was)
 		}
@@ -69,7 +69,7 @@ func (p *Plan) checkTarget(in Input, n swarm.Node) {
 	was, now := n.Description.Platform.Architecture, m.Node.Description.Platform.Architecture
 	switch {
 	case target == "":
-		p.refuse("no node takes over from %s: name one with --node %[1]s=NODE, or take the machine out of Docker's swarm", old)
+		p.refuse("no Skep node is set to replace %s: specify one with --node %[1]s=NODE, or take the machine out of Docker's swarm", old)
 	case found && Architecture(was) != Architecture(now):
 		p.refuse("%s is %s and %s is %s, but images and data need the same architecture", old, was, target, now)
 	case found, in.Skep == nil:

@@ -40,7 +40,7 @@ func TestMake_ForOtherMachines(t *testing.T) {
 	}{
 		{name: "all is there", change: func(*Input) {}},
 		{name: "without Skep", change: func(in *Input) { in.Skep = nil }},
-		{name: "no pair", refusal: "name one with --node b=NODE", change: func(in *Input) { delete(in.Targets, "b") }},
+		{name: "no pair", refusal: "specify one with --node b=NODE", change: func(in *Input) { delete(in.Targets, "b") }},
 		{name: "no node", refusal: "Skep's swarm has no node y", change: func(in *Input) { delete(in.Skep.Machines, "id-b") }},
 		{name: "a silent node", refusal: "--node b=y: it is down", change: silent},
 		{name: "no context", refusal: "Docker on b: no context", change: func(in *Input) {
@@ -62,7 +62,7 @@ func TestMake_ForOtherMachines(t *testing.T) {
 		{name: "a host name", note: "constraint node.hostname==x in place of node.hostname == a: change that in its stack file", change: func(in *Input) {
 			db(in).TaskTemplate.Placement = &swarm.Placement{Constraints: []string{"node.hostname == a"}}
 		}},
-		{name: "a subnet that is taken", refusal: "network net needs 10.0.1.0/24, which network earlier has", change: func(in *Input) {
+		{name: "a subnet that is taken", refusal: "network net needs the subnet 10.0.1.0/24, which overlaps network earlier in Skep", change: func(in *Input) {
 			ipam := network.IPAM{Config: []network.IPAMConfig{{Subnet: netip.MustParsePrefix("10.0.1.0/24")}}}
 			in.Docker.Networks = []network.Network{{Name: "net", Driver: "overlay", IPAM: ipam}}
 			in.Skep.Networks = []network.Network{{Name: "earlier", IPAM: ipam}, {Name: "net", IPAM: ipam}}
@@ -114,7 +114,7 @@ func TestTargets_DoNotChangeWhileAGroupIsAway(t *testing.T) {
 		{given: pairs{"a": "x"}, away: true, want: "on the same machines"},
 		{kept: pairs{"a": "x"}, given: pairs{"b": "x"}, want: "a and b both move to x"},
 		{given: pairs{"c": "x"}, want: "has no node c"},
-		{given: pairs{"a": ""}, want: "want the host name"},
+		{given: pairs{"a": ""}, want: "expected the host name"},
 	} {
 		all, err := Targets(sample().Docker.Nodes, c.kept, c.given, c.away)
 		got := fmt.Sprint(all)

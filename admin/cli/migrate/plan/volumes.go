@@ -136,7 +136,7 @@ func (g *Group) addVolume(in Input, u *use) {
 	case u.driver != "":
 		g.refuse("volume %s has the driver %s, and Skep has no volume plugins", u.name, u.driver)
 	case u.declared && u.bare:
-		g.refuse("volume %s has options in some mounts only: give all of them the same", u.name)
+		g.refuse("volume %s has options in only some of its mounts: specify the same options in every mount", u.name)
 	case u.declared:
 		// The options say where the data is, such as on a share. Skep mounts the same, and copies nothing.
 		g.checkDeclared(in, u)
@@ -148,7 +148,7 @@ func (g *Group) addVolume(in Input, u *use) {
 		g.refuse("Skep has a volume %s already: remove it if you don't need its data", u.name)
 	case len(u.pinnedTo()) > 1 && in.Homes[u.name] == "":
 		// Constraints hold the users on different nodes, so each has always had its own data.
-		g.note("volume %s stays a local volume on each of %s, where constraints hold its services", u.name, describe(in, u.name, u.pinnedTo()))
+		g.note("volume %s stays a local volume on each of %s, because constraints pin its services to those nodes", u.name, describe(in, u.name, u.pinnedTo()))
 		for _, node := range u.pinnedTo() {
 			g.addCopy(in, Volume{Name: u.name, Node: node, Users: u.users, PerNode: true})
 		}
@@ -200,7 +200,7 @@ func (g *Group) choose(in Input, u *use) []string {
 	inUse := len(u.running) > 0
 	switch {
 	case u.global && chosen:
-		g.refuse("--volume %s: each node keeps its own volume for a global service", u.name)
+		g.refuse("--volume %s: a global service mounts this volume, so each node keeps its own and there is no node to choose", u.name)
 	case u.global:
 		return distinct(u.past, holders(in, u.name))
 	case chosen && i < 0:
@@ -224,7 +224,7 @@ func (g *Group) guess(in Input, u *use) []string {
 	nodes := distinct(u.past, holders(in, u.name))
 	switch {
 	case len(nodes) > 1:
-		g.refuse("volume %s is on %s: choose the data that moves with --volume %[1]s=NODE", u.name, describe(in, u.name, nodes))
+		g.refuse("volume %s is on %s: choose the node to copy it from with --volume %[1]s=NODE", u.name, describe(in, u.name, nodes))
 		return nil
 	case len(nodes) == 0 && in.Skep != nil:
 		g.note("volume %s was not found on any node", u.name)
