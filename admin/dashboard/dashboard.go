@@ -1,4 +1,4 @@
-// Package dashboard serves the web page that shows the swarm, and the gateway by which
+// Package dashboard serves the web page that shows the swarm, and the gateway through which
 // a browser uses the command line's connection to a node.
 //
 // The page is a client of the API like any other. It has no rights of its own.

@@ -67,7 +67,7 @@ func (m *manager) keepsFile(b *browser) {
 	m.state.Write(b, func(tx *store.Tx) { tx.Create(newNode("older")) }) // so that a new stack does not raise the level
 	b.open("Stacks")
 	b.press("button", "Deploy a stack")
-	b.see(".origin", "does not keep the Compose files of stacks yet")
+	b.see(".origin", "does not store the Compose files of stacks yet")
 	b.fill("[name=name]", "shop")
 	b.fill("[name=compose]", file)
 	b.fill("[name=variables]", "TAG=1")
@@ -79,9 +79,9 @@ func (m *manager) keepsFile(b *browser) {
 
 	m.raiseLevel(b)
 	b.press("button", "Deploy again")
-	b.see("skep-deploy .origin", "This stack has no Compose file")
+	b.see("skep-deploy .origin", "This stack has no stored Compose file")
 	b.press("button", "Preview")
-	b.press(".primary", "Keep this file")
+	b.press(".primary", "Store this file")
 	b.see(".release", "by alice")
 	m.change(b, "shop_web", func(s *swarm.ServiceSpec) { s.Mode.Replicated.Replicas = new(uint64(2)) })
 	b.see(".warning", "shop_web was changed")

@@ -80,7 +80,7 @@ func (g *Gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	admin.MarkAsData(w.Header())
 	why := admin.ForeignPage(r, "http")
 	if !isLoopback(r.Host) {
-		why = "the dashboard is served as 127.0.0.1 and localhost only"
+		why = "the dashboard can only be opened at 127.0.0.1 or localhost"
 	}
 	if why != "" {
 		reply(w, http.StatusForbidden, "message", why)

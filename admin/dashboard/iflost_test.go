@@ -41,9 +41,9 @@ func TestPage_ShowsWhatTheLossOfANodeWouldDo(t *testing.T) {
 	})
 	m.addService(t, newSpec("db", "shop"), must(m.state.Snapshot().Nodes.Find("node-00")).ID)
 	b := newBrowser(t, m.URL)
-	b.see(".node .if-lost", "waits for you data lost")
+	b.see(".node .if-lost", "needs action data lost")
 	b.look("if-lost-cards")
 	b.press(".if-lost", "")
-	b.see("tr", "data lostvolume pgall of it", "waits for youservice dbvolume pg has no copy")
+	b.see("tr", "data lostvolume pgall of it", "needs actionservice dbvolume pg has no copy")
 	b.look("if-lost")
 }

@@ -86,7 +86,7 @@ func TestReleases_AreMarkedIfTheirImagesAreGone(t *testing.T) {
 	b.deployText("app", "services: {web: {image: '127.0.0.1:1/web:1@sha256:"+strings.Repeat("ab", 32)+"', deploy: {replicas: 0}}}")
 	b.see(".release", "Release 1 succeeded")
 	m.expect(b, "POST /skep/stacks/app/deploy", map[string]any{"Compose": "services: {web: {image: '127.0.0.1:1/web:2', deploy: {replicas: 0}}}"}, `"Number":2`)
-	b.see("td", "web:1@ababababNo rollback: an image is gone")
+	b.see("td", "web:1@ababababCannot roll back: an image is missing")
 	b.count("td .reason", 1)
 }
 

@@ -46,7 +46,7 @@ func (s realSwarm) commandLine(b *browser) {
 	s.docker.Run("stack", "rm", "cli")
 	s.docker.Run("service", "create", "-d", "--name", "cli_one", "--replicas", "0", "--label", api.StackLabel+"=cli", "skep/hello")
 	b.open("Stacks", "cli")
-	b.see(".origin", "This stack has no Compose file")
+	b.see(".origin", "This stack has no stored Compose file")
 	s.docker.Run("stack", "rm", "cli")
 }
 

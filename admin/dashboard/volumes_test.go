@@ -59,7 +59,7 @@ func (s realSwarm) volumeActions(b *browser) {
 	b.confirm()
 	b.press("td button", "Verify")
 	b.confirm()
-	b.see("td", "proved")
+	b.see("td", ", verified")
 
 	s.skep.Run("exec", "db", "mv", "/d/kept", "/d/spoilt")
 	other := map[string]string{"w1": "w2", "w2": "w1"}[strings.TrimSpace(s.docker.Run("service", "ps", "--format", "{{.Node}}", "db"))]

@@ -73,7 +73,7 @@ export function serviceActions(s) {
       run: () => update(path, (spec) => spec.TaskTemplate.ForceUpdate++),
     }),
     s.PreviousImage && action('Roll back', s.Name, {
-      text: `Undoes the last change, also one of the replicas. The image will be ${withoutDigest(s.PreviousImage)}.`,
+      text: `Undoes the last change, even if it only changed the number of replicas. The image will be ${withoutDigest(s.PreviousImage)}.`,
       line: () => ['service', 'rollback', s.Name],
       run: () => update(path, () => {}, '&rollback=previous'),
     }),

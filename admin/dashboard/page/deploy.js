@@ -131,8 +131,8 @@ customElements.define('skep-deploy', class extends View {
       field('Name of the stack', h('input', { ...bound('name'), required: true, pattern: '[a-zA-Z0-9][\\w\\-]*', title: 'Letters, digits, - and _' })),
       field('Compose file', h('textarea', { ...bound('compose'), required: true, rows: 14, wrap: 'off', placeholder: example })),
       this.file?.Compose && this.file.Compose !== this.draft.compose
-        && h('button.add', { type: 'button', onclick: () => this.showKept() }, "Return to the stack's file"),
-      this.picker('Or open it', 'Text', (compose) => ({ compose })),
+        && h('button.add', { type: 'button', onclick: () => this.showKept() }, "Revert to the stack's stored file"),
+      this.picker('Or open a file', 'Text', (compose) => ({ compose })),
       field('Variables, one on each line', h('textarea', { ...bound('variables'), rows: 2, placeholder: 'TAG=1.2' })),
       this.missing().length > 0 && h('p.warning', `Enter these again: ${this.missing().join(', ')}`),
       loginButton(() => this.edit({})),
@@ -153,7 +153,7 @@ customElements.define('skep-deploy', class extends View {
       Notes?.map((text) => h('p.origin', text)),
       stepList(Steps),
       h('.actions', h('small', changes ? count(changes, 'change') : 'Nothing changes'),
-        h('button.primary', { onclick, disabled: Boolean(this.busy || this.error || !(changes || this.isNews())) }, !changes && this.isNews() ? 'Keep this file' : 'Deploy')),
+        h('button.primary', { onclick, disabled: Boolean(this.busy || this.error || !(changes || this.isNews())) }, !changes && this.isNews() ? 'Store this file' : 'Deploy')),
     ];
   }
 

@@ -57,7 +57,7 @@ function entries({ draft }, changed) {
     rows({
       title: 'Published ports', noun: 'port', items: draft.ports, blank: { published: '', target: '', protocol: 'tcp' },
       row: (c) => [
-        c.input('published', 'On the nodes', { ...portNumber, placeholder: 'any free one' }),
+        c.input('published', 'On the nodes', { ...portNumber, placeholder: 'any free port' }),
         c.input('target', 'In the container', { ...portNumber, required: true }),
         c.select('protocol', 'Protocol', [['tcp', 'tcp'], ['udp', 'udp']]),
       ],
@@ -69,8 +69,8 @@ function entries({ draft }, changed) {
     }, changed),
     rows({
       title: 'Secrets', noun: 'secret', items: draft.secrets, blank: { secret: '', file: '' },
-      row: (c) => [c.select('secret', 'Secret', secrets, { required: true }), c.input('file', 'File in /run/secrets', { placeholder: 'its name' })],
-      hint: secrets.length === 1 && ['The swarm has none. ', h('a', { href: href('secrets') }, 'Create one'), ', and come back: this form keeps its values.'],
+      row: (c) => [c.select('secret', 'Secret', secrets, { required: true }), c.input('file', 'File in /run/secrets', { placeholder: 'name of the secret' })],
+      hint: secrets.length === 1 && ['The swarm has no secrets. ', h('a', { href: href('secrets') }, 'Create one'), ', and come back: this form keeps its values.'],
     }, changed),
     rows({
       title: 'Volumes', noun: 'volume', items: draft.volumes, blank: { volume: '', path: '', driver: 'local', readonly: false },
@@ -80,7 +80,7 @@ function entries({ draft }, changed) {
         c.select('driver', 'Driver', [['local', 'local'], ['skep', 'skep']]),
         c.check('readonly', 'Read-only'),
       ],
-      hint: draft.volumes.length > 0 && 'Each node has its own local volume of a name. One of the driver skep belongs to the swarm, which can move it, copy it and back it up.',
+      hint: draft.volumes.length > 0 && 'A local volume has separate data on each node. A volume with the driver skep is a swarm volume: it can be moved, copied and backed up.',
     }, changed),
   ];
 }

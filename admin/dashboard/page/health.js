@@ -57,7 +57,7 @@ export function problems(all) {
 }
 
 export const accepted = (all) => all?.length > 0 && h('ul.card.problems.accepted', all.map((a) => h('li',
-  h('div', a.What, h('p', `Accepted by ${a.By} until ${a.Until ? new Date(a.Until).toLocaleString() : 'it changes'}`)),
+  h('div', a.What, h('p', `Acknowledged by ${a.By} until ${a.Until ? new Date(a.Until).toLocaleString() : 'it changes'}`)),
   h('code', `skep status unack ${a.ID}`))));
 
 const updateStates = { updating: 'updating', paused: 'update paused', rollback_started: 'rolling back', rollback_paused: 'rollback paused' };

@@ -218,7 +218,7 @@ function footnotes({ usage }, idle) {
   return h('.footnotes',
     omitted.length > 0 && h('p', `Not shown: ${omitted.join(', ')}. Enter a name or choose a node to see its charts.`),
     idle.length > 0 && h('p', `Zero for the whole period: ${idle.join(', ')}.`),
-    h('p', { id: 'chart-help' }, 'A strong line is the mean of each step, a faint one its peak, and a dashed one a limit. ',
+    h('p', { id: 'chart-help' }, 'A solid line shows the mean of each step, a faint line its peak, and a dashed line a limit. ',
       'Growth is the largest increase from a mean to a peak. Times are local. ',
       'In a chart, the arrow keys move the cursor, Shift selects, Enter zooms to the selection, and + and - zoom in and out.'));
 }

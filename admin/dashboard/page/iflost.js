@@ -16,7 +16,7 @@ const interval = 30000;
 // With more nodes than this, only a node's own view has its forecast.
 const maxCards = 50;
 
-const labels = { continues: ['goes on', 'plain'], recovers: ['back by itself', 'plain'], waits: ['waits for you', 'warn'] };
+const labels = { continues: ['continues', 'plain'], recovers: ['recovers', 'plain'], waits: ['needs action', 'warn'] };
 /** @type {(outcome?: Outcome) => unknown} */
 const label = (outcome) => (outcome ? badge(labels[outcome][0], labels[outcome][1]) : badge('data lost', 'warn'));
 const version = () => [Math.floor(Date.now() / interval), swarm.nodes.size].join();
@@ -41,7 +41,7 @@ export function lossDetails(id) {
   /** @type {Record<string, (row: Row) => unknown>} */
   const columns = { Outcome: (row) => label(row.Outcome), What: (row) => `${row.Type} ${row.Name}`, Details: (row) => row.Reason ?? row.Lost };
   return [
-    table([...value.Data, ...value.Effects].map((row) => ({ ...row, id: row.Type + row.Name })), columns, 'Everything goes on.'),
+    table([...value.Data, ...value.Effects].map((row) => ({ ...row, id: row.Type + row.Name })), columns, 'Everything keeps running.'),
     [`Not affected: ${count(value.Unaffected.length, 'service')}`, ...(value.Notes ?? [])].map((note) => h('p', h('small', note))),
   ];
 }

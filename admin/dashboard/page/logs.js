@@ -102,14 +102,14 @@ customElements.define('skep-logs', class extends View {
   view() {
     const q = param('q');
     const found = (this.paused ?? this.lines).filter(filter());
-    const scope = this.tail === 'all' ? ` among ${count(this.searched, 'line')} read` : `, from the last ${this.tail} of each task on`;
+    const scope = this.tail === 'all' ? ` among ${count(this.searched, 'line')} read` : `, starting with the last ${this.tail} of each task`;
     return [
       h('.filters',
         search('Search'),
         choice('task', 'All tasks', [...this.tasks.values()].filter((t) => t.Node).map((t) => [t.id, `${this.source(t.id, t.Node)} (${t.State})`])),
         this.period
           ? h('button', { title: 'Show the newest lines instead', onclick: () => pushParams({ since: '', until: '' }) }, `${periodText(this.period)} ✕`)
-          : choice('hours', 'Tasks of the history', [['24', 'All tasks of the last day'], ['336', 'All tasks of the last 14 days']]),
+          : choice('hours', 'Past tasks to include', [['24', 'All tasks of the last day'], ['336', 'All tasks of the last 14 days']]),
         choice('stream', 'Both streams', ['stdout', 'stderr']),
         h('button', { onclick: () => this.set({ paused: this.paused ? null : [...this.lines] }) }, this.paused ? 'Follow' : 'Pause'),
         this.period && found.length > maxShown && h('button', { onclick: () => this.endAt(found.at(-maxShown)) }, 'Earlier lines'),

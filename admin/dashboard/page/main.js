@@ -68,12 +68,12 @@ function content(name, args, s) {
 function draw() {
   const [name, ...args] = path();
   const s = status();
-  const notice = swarm.error || (s?.Stale && 'The swarm has no leader: what you see may be old.');
+  const notice = swarm.error || (s?.Stale && 'The swarm has no leader: this page may be out of date.');
   document.documentElement.dataset.theme = localStorage.theme ?? '';
   document.title = s ? `${s.Problems.length ? `(${s.Problems.length}) ` : ''}${s.Host} · Skep` : 'Skep';
   render(document.getElementById('app'),
     header(name, s),
-    notice && h('p.notice', { role: 'alert' }, notice, swarm.error && s && ` This is the state of ${swarm.seen.toLocaleTimeString()}.`),
+    notice && h('p.notice', { role: 'alert' }, notice, swarm.error && s && ` Last updated at ${swarm.seen.toLocaleTimeString()}.`),
     h('main', { key: path().join('/'), tabindex: -1, 'data-old': Boolean(notice) },
       warnings().map((text) => h('p.warning', { role: 'status' }, text)),
       content(name, args, s)));

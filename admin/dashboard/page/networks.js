@@ -10,7 +10,7 @@ import { sorted, swarm } from './swarm.js';
 
 export default function networks() {
   return [
-    heading('Networks', h('small', 'Services on the same line reach each other. Choose one to see whom it reaches.')),
+    heading('Networks', h('small', 'Services on the same line share a network and can reach each other. Select a service to see which others it can reach.')),
     networkMap([...sorted(swarm.services), ...standaloneContainers()]),
     ...openPorts(),
     section('All networks', table(sorted(swarm.networks), {

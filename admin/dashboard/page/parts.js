@@ -79,7 +79,7 @@ export function meters(nodes) {
     const reserved = sum(nodes, (n) => n.Reserved[resource]);
     const used = sum(measured, (n) => inUse(swarm.loads.get(n.id), n));
     const percent = Math.round((100 * used) / (sum(measured, (n) => n.Total[resource]) || 1));
-    const title = `${label}: ${measured.length ? `${format(used)} in use` : 'use unknown'}, ${format(reserved)} reserved, of ${format(total)}`;
+    const title = `${label}: ${measured.length ? `${format(used)} in use` : 'usage unknown'}, ${format(reserved)} reserved, of ${format(total)}`;
     return gauge(label, title, measured.length ? percent : null, format(total), (100 * reserved) / (total || 1));
   };
   return h('.meters',
@@ -92,7 +92,7 @@ export function meters(nodes) {
 function diskMeter(nodes) {
   const share = (d) => d.UsedBytes / d.TotalBytes;
   const [disk] = nodes.map((n) => ({ node: n.Name, ...swarm.loads.get(n.id).Disk })).filter((d) => d.TotalBytes).sort((a, b) => share(b) - share(a));
-  if (!disk) return gauge('Disk', 'Disk: use unknown', null, '');
+  if (!disk) return gauge('Disk', 'Disk: usage unknown', null, '');
   const title = `Fullest disk: ${disk.Path} on ${disk.node}, ${bytes(disk.TotalBytes - disk.UsedBytes)} free of ${bytes(disk.TotalBytes)}`;
   return gauge('Disk', title, Math.round(100 * share(disk)), bytes(disk.TotalBytes));
 }

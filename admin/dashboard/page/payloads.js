@@ -125,10 +125,10 @@ export const replacePayload = (kind, old) => button('Replace', () => {
 /** @type {(kind: string, old: Named, users: Spec[]) => unknown} */
 const replaceText = (kind, old, users) => [
   h('p', `The data of a ${kind} cannot change, so this creates a new one. `,
-    users.length ? `These services get it under the same file name, and replace their tasks: ${users.map((s) => s.Spec.Name).join(', ')}. ` : 'No service has the old one as a file. ',
+    users.length ? `These services get it under the same file name, and replace their tasks: ${users.map((s) => s.Spec.Name).join(', ')}. ` : 'No service mounts the old one. ',
     'The old one stays until you remove it.'),
-  kind === 'secret' && h('small', 'Routes and backup targets that name the old one keep it.'),
-  users.some((s) => s.Spec.Labels['com.docker.stack.namespace']) && h('p.warning', `Put the new name in the stack's file too, or its next deployment returns to ${old.Name}.`),
+  kind === 'secret' && h('small', 'Routes and backup targets that refer to the old one continue to use it.'),
+  users.some((s) => s.Spec.Labels['com.docker.stack.namespace']) && h('p.warning', `Put the new name in the stack's file too, or its next deployment switches back to ${old.Name}.`),
 ];
 
 /**

@@ -53,7 +53,7 @@ export function openPorts() {
   return [
     section('Open ports',
       failure(error),
-      table(rows(value.Open), { ...what, 'Open to': openTo, ...where }, 'None at a public address.'),
+      table(rows(value.Open), { ...what, 'Open to': openTo, ...where }, 'No ports are open on a public address.'),
       value.Caveats && h('p', h('small', value.Caveats.map((text) => `${text[0].toUpperCase()}${text.slice(1)}.`).join(' ')))),
     value.Closed && section('Closed by a firewall', table(rows(value.Closed), { ...what, ...where, 'To open it': hint })),
   ];

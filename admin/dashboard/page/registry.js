@@ -24,7 +24,7 @@ function ask(changed) {
     body: (redraw) => {
       const c = bind(typed, redraw);
       return [
-        h('p', 'Services that you deploy or change from this page keep the login for their image, sealed. The page forgets it when you reload.'),
+        h('p', 'Services that you deploy or change from this page store the login for their image, encrypted. The page forgets it when you reload.'),
         c.input('registry', 'Registry', { placeholder: 'docker.io' }),
         c.input('username', 'User', { required: true }),
         c.input('password', 'Password or token', { type: 'password', required: true }),

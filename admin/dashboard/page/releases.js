@@ -53,8 +53,8 @@ export const rollBack = (stack, history, to) => button('Roll back', () => {
   const request = { From: history.Releases.at(-1)?.Number, To: to, SwitchVolumes: false };
   openDialog('Roll back', stack, {
     body: (redraw) => [
-      h('p', `Returns all services to release ${to}, with its images and files. Scaling, maintenance pages and updated secrets stay.`),
-      h('p.warning', 'The data in volumes stays as it is, and no job runs again. A migration is not undone.'),
+      h('p', `Returns all services to release ${to}, with its images and files. Scaling, maintenance pages and updated secrets are not rolled back.`),
+      h('p.warning', 'The data in volumes stays as it is, and no job runs again. Database migrations are not undone.'),
       bind(request, redraw).check('SwitchVolumes', 'If a service had another volume in that release, switch back to it and its older data'),
     ],
     line: () => skep('stack', 'rollback', ...(request.SwitchVolumes ? ['--switch-volumes'] : []), stack, String(to)),
@@ -143,13 +143,13 @@ function lostReleases(stack, { Releases }) {
 export function releaseTable(stack, history) {
   const { Releases, NotStored } = history;
   const lost = lostReleases(stack, history);
-  const none = NotStored ? `This swarm keeps none yet: ${NotStored}.` : 'None. "skep stack deploy" or the dashboard makes the first.';
+  const none = NotStored ? `This swarm does not store releases yet: ${NotStored}.` : 'No releases yet. Deploy with "skep stack deploy" or the dashboard to create the first.';
   /** @type {Record<string, (r: Release) => unknown>} */
   const columns = {
     Release: (r) => String(r.Number),
     Created: (r) => when(new Date(r.Created)),
     Commit: (r) => r.Commit,
-    Images: (r) => [imagesOf(r), lost.get(r.Number) && h('.reason', { title: lost.get(r.Number) }, 'No rollback: an image is gone or out of reach.')],
+    Images: (r) => [imagesOf(r), lost.get(r.Number) && h('.reason', { title: lost.get(r.Number) }, 'Cannot roll back: an image is missing or unreachable.')],
     By: (r) => r.By,
     Outcome: (r) => h('span', { title: r.Error }, outcome(r)),
     Changes: (r) => changesOf(stack, r),

@@ -33,8 +33,8 @@ export const removePayload = (kind, record, users) => button('Remove', () => ope
   destroys: true,
   body: () => [
     h('p', `Removes the ${kind} with its data. This cannot be undone.`),
-    users.length > 0 && h('p.warning', `The node refuses this while services use it: ${users.map((s) => s.Name).join(', ')}.`),
-    record.Swarm?.includes('backups') && h('p.warning', 'It is a backup target. Backups stop, and nobody can restore one without its password: keep a copy.'),
+    users.length > 0 && h('p.warning', `It cannot be removed while these services use it: ${users.map((s) => s.Name).join(', ')}.`),
+    record.Swarm?.includes('backups') && h('p.warning', 'It is a backup target. Backups stop, and nobody can restore one without its password: keep a copy of the password.'),
   ],
   line: () => skep(kind, 'rm', record.Name),
   run: () => call('DELETE', `/${kind}s/${record.id}`),
@@ -48,11 +48,11 @@ export const removeStack = (name) => button('Remove', () => {
   openDialog('Remove', name, {
     destroys: true,
     body: () => [
-      h('p', 'Removes these, and the releases and the Compose file that the stack keeps. This cannot be undone.'),
+      h('p', 'Removes these objects, along with the releases and the stored Compose file of the stack. This cannot be undone.'),
       facts(Object.fromEntries(parts.map(({ title, records }) => [title, list(records.map((record) => record.Name))]))),
       h('p', volumesStay),
       parts.some(({ records }) => records.some((record) => record.Swarm?.includes('backups'))) &&
-        h('p.warning', 'One of its secrets is a backup target. Nobody can restore a backup without its password: keep a copy.'),
+        h('p.warning', 'One of its secrets is a backup target. Nobody can restore a backup without its password: keep a copy of the password.'),
     ],
     line: () => skep('stack', 'rm', name),
     run: () => removeAll(parts).then(() => go(href('stacks'))),

@@ -51,9 +51,9 @@ function content(status) {
   const silent = status.Nodes.filter((n) => !n.Up || n.Error).map((n) => `${n.Name} (${n.Error ?? 'down'})`);
   return [
     !status.Enabled && [h('p.warning', 'The HTTP proxy is not enabled, so no route is served. An admin can enable it:'), command(skep('http', 'enable'))],
-    silent.length > 0 && h('p.warning', `The counts lack the requests to ${count(silent.length, 'node')}: ${silent.slice(0, 5).join(', ')}${silent.length > 5 ? ', …' : '.'}`),
-    table(shown, routeColumns(status), status.Routes.length ? 'No route matches.' : 'No service has a route. Give one a host name in its form, or the labels skep.http.host and skep.http.port.'),
-    status.Enabled && shown.length > 0 && h('small', 'Requests and errors are those of the last five minutes, to all routes of the service. Latency is that of the route alone.'),
+    silent.length > 0 && h('p.warning', `The counts do not include the requests to ${count(silent.length, 'node')}: ${silent.slice(0, 5).join(', ')}${silent.length > 5 ? ', …' : '.'}`),
+    table(shown, routeColumns(status), status.Routes.length ? 'No route matches.' : 'No service has a route. Edit a service to set a host name, or add the labels skep.http.host and skep.http.port.'),
+    status.Enabled && shown.length > 0 && h('small', 'Requests and errors cover the last five minutes and all routes of the service. Latency is per route.'),
     certificates.length > 0 && section('Certificates', table(certificates, certificateColumns)),
   ];
 }

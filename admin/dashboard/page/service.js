@@ -76,7 +76,7 @@ function tasks(s) {
       Routes: routeLinks(s.id, Spec?.Labels),
       Ports: list(s.Ports?.map((p) => h('code', port(p)))),
       Networks: list(s.Networks?.map(network)),
-      'Who answers': reachable && whoAnswers(s),
+      'Served by': reachable && whoAnswers(s),
       Secrets: names(swarm.secrets, s.Secrets),
       Configs: names(swarm.configs, s.Configs),
       'Last update': s.Update?.Message,

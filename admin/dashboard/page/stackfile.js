@@ -21,10 +21,10 @@ export const byHand = (changes) => changes.map(({ Name, Action }) => `${Name} wa
 /** @param {StackFile} [file] */
 export function origin(file) {
   if (!file) return null;
-  if (file.NotKept) return h('p.origin', `This swarm does not keep the Compose files of stacks yet: ${file.NotKept}.`);
-  if (!file.Compose) return h('p.origin', 'This stack has no Compose file. It keeps one when you deploy it here or with "skep stack deploy"; docker sends none.');
+  if (file.NotKept) return h('p.origin', `This swarm does not store the Compose files of stacks yet: ${file.NotKept}.`);
+  if (!file.Compose) return h('p.origin', 'This stack has no stored Compose file. The file is stored when you deploy here or with "skep stack deploy", but not with "docker stack deploy".');
   return [
     file.By && h('p.origin', `Deployed from its Compose file by ${file.By} `, when(new Date(file.Deployed ?? 0)), '.'),
-    file.Since && h('p.warning', `The stack was changed in another way since, so its file may be out of date: ${byHand(file.Since)}.`),
+    file.Since && h('p.warning', `The stack has been changed since that deployment, so its file may be out of date: ${byHand(file.Since)}.`),
   ];
 }

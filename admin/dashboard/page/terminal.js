@@ -17,7 +17,7 @@ let task;
 export default function terminal(id) {
   task = swarm.tasks.get(id) ?? task;
   if (!may('admin')) return empty('Only admins may run programs in containers.');
-  if (task?.id !== id) return empty('This task does not run.');
+  if (task?.id !== id) return empty('This task is not running.');
   return [
     heading(h('a', { href: href('service', task.Service) }, taskName(task)), h('span', 'on ', nodeLink(task.Node))),
     h('skep-terminal', { '.task': id, '.container': containerName(task) }),

@@ -53,10 +53,10 @@ const describe = (b) => [new Date(b.Taken).toLocaleString(), bytes(b.Size), b.Du
 
 /** @param {Restore} r */
 function consequences(r) {
-  const dump = r.Command ? `The service starts on empty data, and reads the dump with: ${r.Command}` : 'The dump is not loaded: the volume gets it as the file dump, and nothing else.';
+  const dump = r.Command ? `The service starts on empty data, and reads the dump with: ${r.Command}` : 'The dump is not loaded automatically: the volume will contain only the dump, in a file named dump.';
   return [
     h('p', `The backup of ${describe(r.Backup)} `, r.Replaces
-      ? `replaces the data of ${r.Volume}, on ${r.Node}. The tasks restart, and their present data is set aside.`
+      ? `replaces the data of ${r.Volume}, on ${r.Node}. The tasks restart, and their current data is kept in a separate directory.`
       : `becomes the volume ${r.Volume}, on ${r.Node}.`),
     r.Backup.Dump && h('p.warning', dump),
     (r.Notes ?? []).map((text) => h('p.warning', text)),
@@ -80,7 +80,7 @@ function restore(v) {
     },
     body: (redraw) => [
       bind(typed, redraw).select('snapshot', 'Backup', backups.map((b) => [b.ID, describe(b)])),
-      bind(typed, redraw).input('as', 'Into a new volume', { placeholder: 'no, into this one' }),
+      bind(typed, redraw).input('as', 'Into a new volume', { placeholder: 'leave empty to restore this volume' }),
     ],
     line,
     run: async () => {

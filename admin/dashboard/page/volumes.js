@@ -53,7 +53,7 @@ export default function volumes() {
   const shown = sorted(swarm.volumes).filter((v) => contains(v.Name, param('q')));
   return [
     heading('Volumes', null, search('Name')),
-    table(shown, columns, 'The swarm has no such volume. Those of the driver skep appear here, and local ones do not.'),
+    table(shown, columns, 'No swarm volumes found. Only volumes with the driver skep are listed here, not local volumes.'),
     section('All data on all nodes', allData()),
   ];
 }
@@ -61,7 +61,7 @@ export default function volumes() {
 // Every node walks all of its volumes for this list, so it is made only on request.
 function allData() {
   const ask = h('button', { onclick: () => setParam('data', String(Date.now())) }, param('data') ? 'Measure again' : 'Show all data');
-  if (!param('data')) return h('p', 'Homes, copies, mirrors, and data that was set aside or left behind. ', ask);
+  if (!param('data')) return h('p', 'Lists every data directory of the swarm volumes: live data, copies, mirrors, and old data that was replaced or left behind. ', ask);
   const { value, error } = fetched('/skep/volume-data', param('data'));
   if (!value) return failure(error) || empty('The nodes are measuring…');
   /** @type {Record<string, (p: Piece) => unknown>} */
@@ -71,15 +71,15 @@ function allData() {
     Kind: (p) => [badge(p.Kind), !p.Whole && [' ', badge('not whole', 'warn')], p.Recorded && [' ', badge('as last recorded', 'warn')]],
     Size: (p) => p.Size >= 0 && bytes(p.Size),
     'Last write': (p) => p.LastWrite && when(new Date(p.LastWrite)),
-    'To make it the volume': (p) => p.Whole && !p.Recorded && p.Kind !== 'home' && command(skep('volume', 'promote', p.Volume, '--data', p.ID)),
+    'To use it as the volume data': (p) => p.Whole && !p.Recorded && p.Kind !== 'home' && command(skep('volume', 'promote', p.Volume, '--data', p.ID)),
   };
   /** @type {Piece[]} */
   const pieces = value.Pieces;
   /** @type {{Node: string, Why: string}[]} */
   const unheard = value.Unheard ?? [];
   return [
-    unheard.map((u) => failure(`Node ${u.Node} may have more data, and was not asked: ${u.Why}.`)),
-    table(pieces.filter((p) => contains(p.Volume, param('q'))), columns, 'No node has data of such a volume.'),
+    unheard.map((u) => failure(`Node ${u.Node} may have more data, but could not be queried: ${u.Why}.`)),
+    table(pieces.filter((p) => contains(p.Volume, param('q'))), columns, 'No node has data of a matching volume.'),
     h('p', ask),
   ];
 }
@@ -103,7 +103,7 @@ function copy(c) {
 function backup(b) {
   const unproved = b.Verified?.Flaw !== 'damaged' && b.Verified?.Error;
   const lacksData = ['empty', 'tiny', 'partial'].includes(b.Last?.Flaw ?? '');
-  const flaw = (b.Damage && 'damaged') || (b.Emptied && 'too small') || (lacksData && 'may lack data') || (unproved && 'not proved');
+  const flaw = (b.Damage && 'damaged') || (b.Emptied && 'too small') || (lacksData && 'may be missing data') || (unproved && 'not verified');
   const fault = (b.Missing && 'no target') || (b.Error && 'failed') || (b.Overdue && 'overdue') || flaw;
   const activity = (b.Asked > b.Answered && 'backing up') || ((b.VerifyAsked ?? 0) > (b.VerifyAnswered ?? 0) && 'verifying');
   const reason = b.Error || b.Verified?.Error;
@@ -111,7 +111,7 @@ function backup(b) {
     b.Last ? when(new Date(b.Last.Taken)) : h('small', 'none yet'),
     fault && [' ', badge(fault, 'bad')],
     activity && [' ', badge(activity, 'warn')],
-    b.Proved && h('small', ', proved ', when(new Date(b.Proved.Proved))),
+    b.Proved && h('small', ', verified ', when(new Date(b.Proved.Proved))),
     reason && h('.reason', reason),
   ];
 }
