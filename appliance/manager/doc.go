@@ -9,5 +9,5 @@
 // The file level.go raises the swarm's format level, the version of the objects that the store may
 // contain. Once the level is raised, the managers cannot be downgraded. So the leader waits until every
 // manager has supported the new level for a week, unless a user turns on a feature that needs it sooner
-// ([store.Tx.Require]). The old format has no field for the start of that week, so a new leader waits anew.
+// ([store.Tx.Require]). The old format has no field for the start of that week, so a new leader restarts the wait.
 package manager

@@ -95,7 +95,7 @@ func New(cfg Config) *Manager {
 // may be called again.
 func (m *Manager) Run(ctx context.Context) error {
 	if err := m.repair(ctx); err != nil {
-		return fmt.Errorf("begin to lead: %w", err)
+		return fmt.Errorf("start as leader: %w", err)
 	}
 	if err := keepRoutesOpen(ctx, m.cfg.Store); err != nil {
 		return fmt.Errorf("take over from an older leader: %w", err)

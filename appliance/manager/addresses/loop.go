@@ -1,12 +1,12 @@
-// Package addresses chooses the node that holds each floating address.
+// Package addresses chooses the node that holds each floating IP.
 //
-// The leader asks the nodes for the subnets of their cards, and stores the candidates with the address, so
-// that the next leader can move it at once. An address moves when its holder is drained, lost or no longer
-// eligible, or when another node answers more at it (package store/holders). A node whose proxy fails
-// answers no routes, whatever the store says of it.
+// The leader asks the nodes for the subnets of their network interfaces, and stores the candidate nodes with
+// the address, so that the next leader can move it at once. An address moves when its holder is drained, lost or no
+// longer eligible, or when another node can serve more at that address (package store/holders). A node whose proxy
+// has failed counts as serving no routes, whatever the store says.
 //
-// A holder that gossip suspects is asked at once, and is lost if it does not answer within a second. If its
-// machine answers in its place, its process is probably restarting, and it has five more seconds.
+// When gossip suspects a holder, the leader probes it at once, and considers it lost if it does not respond within
+// a second. If only its machine responds, the Skep process is probably restarting, and gets five more seconds.
 package addresses
 
 import (
@@ -131,7 +131,7 @@ func (l *leader) round(ctx context.Context, s *store.Snapshot) error {
 	}
 	for _, a := range changed {
 		if old, ok := s.Addresses.Get(a.ID); ok && old.Holder != a.Holder {
-			l.Logger.InfoContext(ctx, "moved a floating address", "address", a.ID, "from", old.Holder, "to", a.Holder)
+			l.Logger.InfoContext(ctx, "moved a floating IP", "address", a.ID, "from", old.Holder, "to", a.Holder)
 		}
 	}
 	return nil

@@ -9,34 +9,34 @@
 //
 // The objects in the store are the only record of what is allocated, so nothing can leak
 // and a new leader has nothing to rebuild. A task holds its addresses until its node
-// reports its end or the task is deleted, whatever its desired state. Between rounds the
-// allocator keeps only a sum of that ([ledger]) and the times at which addresses were
+// reports that it has stopped or the task is deleted, whatever its desired state. Between rounds the
+// allocator keeps only a summary of that ([ledger]) and the times at which addresses were
 // released.
 //
 // If something cannot be allocated, the reason is written to the network, the attachment,
-// or the task, which stays new until there is enough.
+// or the task, which stays new until the resource is available.
 //
 // # Reuse
 //
 // A task also loses its addresses when it is orphaned. A service keeps its address on a
-// network that it leaves while its tasks are still there. Addresses are given in turn,
+// network that it leaves while its tasks are still there. Addresses are assigned round-robin,
 // and a released one is not reused for a minute unless no other is free. A new leader
 // continues after the newest object's address, and reads from recently ended tasks which
-// addresses rest. Only this loop may write an address: that makes them unique.
+// addresses were just released. Only this loop may write an address: that makes them unique.
 //
 // The exception is an address that a service asks for, which its tasks share ([fixedip]).
 //
 // While a node is absent, the addresses of the tasks that it knew go only to tasks of the same
 // services, however long that lasts ([withheld]).
 //
-// VNIs are given in turn, too, because an unreachable node may still have a removed
-// network. It gives that up when another network has its VNI. If containers are on it,
+// VNIs are also assigned round-robin, because an unreachable node may still have a removed
+// network. The node deletes that network when another one gets its VNI. If containers are on it,
 // the new network waits and reports that.
 //
 // Nodes need no address of their own on a network: a /24 holds 253 tasks and virtual
 // addresses. Chosen subnets never contain a node's address, and avoid its routes. IPv6 subnets come from a
 // range derived from the swarm's ID. A ledger follows the changes of the store, so a
-// round costs what changed.
+// round's cost is proportional to what changed.
 package allocator
 
 import (

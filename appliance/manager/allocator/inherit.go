@@ -60,7 +60,7 @@ func (r *round) awaitsHandover(t *object.Task) string {
 	for _, n := range old.Networks {
 		s, why := r.space(n.ID)
 		if why == "" && (knownToAbsentNode || s.Spec.Ingress) && r.isScarce(s) {
-			return "waiting for the address of the task that it replaces, because few are free in network " + s.Spec.Name
+			return "waiting for the address of the task that it replaces, because few addresses are free in network " + s.Spec.Name
 		}
 	}
 	return ""

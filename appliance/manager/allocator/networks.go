@@ -190,7 +190,7 @@ func (l *land) subnets(n *object.Network) (out []swarm.IPAMConfig, err error) {
 	if o := n.Spec.IPAMOptions; o != nil {
 		for _, c := range o.Configs {
 			if other := l.overlapping(c.Subnet); other != nil {
-				return nil, errkind.Errorf(errdefs.ErrInvalidArgument, "subnet %s overlaps with one of network %s", c.Subnet, called(other))
+				return nil, errkind.Errorf(errdefs.ErrInvalidArgument, "subnet %s overlaps with a subnet of network %s", c.Subnet, called(other))
 			}
 			if c.Subnet.Addr().Is6() {
 				has[1] = true

@@ -101,7 +101,7 @@ func TestPlan_Networks(t *testing.T) {
 		{
 			name: "asked for twice", networks: []string{"a subnet=10.9.0.0/24", "b subnet=10.9.0.128/25", fmt.Sprint("c vni=", start), "d vni=x"},
 			want: []string{
-				"a: 10.9.0.0/24 via 10.9.0.1 turn 0", "b: subnet 10.9.0.128/25 overlaps with one of network a",
+				"a: 10.9.0.0/24 via 10.9.0.1 turn 0", "b: subnet 10.9.0.128/25 overlaps with a subnet of network a",
 				fmt.Sprintf("c: VXLAN ID %d is in use by network a", start), `d: VXLAN ID "x" is not a number from 1 to 16777215`,
 			},
 		},

@@ -99,7 +99,7 @@ func (r *round) take(s *space, f *family, service string) (netip.Prefix, string)
 			return f.prefix(a), ""
 		}
 		if node := r.awaitedFor(s, f, barred); node != "" {
-			return netip.Prefix{}, fmt.Sprintf("%s, but for those that the absent node %s may still send to: bring it back, or docker node rm %[2]s", s.full(f), node)
+			return netip.Prefix{}, fmt.Sprintf("%s, except for addresses that the unreachable node %s may still send traffic to: bring that node back, or run 'docker node rm %[2]s'", s.full(f), node)
 		}
 		f.full = true
 	}

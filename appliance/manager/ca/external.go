@@ -205,10 +205,10 @@ func checkLeaf(cert []byte, root *x509.Certificate, who pki.Node, r *request) er
 		return err
 	}
 	if got != who {
-		return errors.New("the certificate is another node's")
+		return errors.New("the certificate belongs to another node")
 	}
 	if key, ok := r.key.(interface{ Equal(crypto.PublicKey) bool }); !ok || !key.Equal(chain[0].PublicKey) {
-		return errors.New("the certificate is of another key")
+		return errors.New("the certificate is for a different key")
 	}
 	return nil
 }
@@ -231,7 +231,7 @@ func wanted(profile string) string {
 	case pki.Manager:
 		return `keep the request's subject, host names and URIs, and have the usages "digital signature", "client auth" and "server auth"`
 	}
-	return `make a certificate authority of the request, with the usage "cert sign"`
+	return `sign the request as a CA certificate, with the usage "cert sign"`
 }
 
 // refusal is an error in an authority's answer that a retry would not change.
@@ -241,7 +241,7 @@ type refusal struct {
 }
 
 func (r *refusal) Error() string {
-	return fmt.Sprintf("profile %q does not fit (%v): it has to %s", r.profile, r.why, wanted(r.profile))
+	return fmt.Sprintf("signing profile %q is unsuitable (%v): it has to %s", r.profile, r.why, wanted(r.profile))
 }
 
 func (r *refusal) Unwrap() error { return r.why }
@@ -316,7 +316,7 @@ func post(ctx context.Context, client *http.Client, address string, body signReq
 	defer resp.Body.Close()
 	answer, err := io.ReadAll(io.LimitReader(resp.Body, maxAnswer+1))
 	if err != nil {
-		return nil, fmt.Errorf("read answer: %w", err)
+		return nil, fmt.Errorf("read response: %w", err)
 	}
 	cert, err := parseAnswer(resp.StatusCode, answer)
 	if err != nil && resp.StatusCode < http.StatusInternalServerError {
@@ -329,10 +329,10 @@ func post(ctx context.Context, client *http.Client, address string, body signReq
 func parseAnswer(status int, body []byte) ([]byte, error) {
 	var a signAnswer
 	if len(body) > maxAnswer {
-		return nil, errors.New("the answer is too long")
+		return nil, errors.New("the response is too long")
 	}
 	if err := json.Unmarshal(body, &a); err != nil {
-		return nil, fmt.Errorf("status %d, and an answer that is none: %w", status, err)
+		return nil, fmt.Errorf("status %d, with an invalid response: %w", status, err)
 	}
 	if status != http.StatusOK || !a.Success {
 		if len(a.Errors) > 0 {

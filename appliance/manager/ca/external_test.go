@@ -250,7 +250,7 @@ func TestExternal_IsAskedFirst(t *testing.T) {
 	// One that does not do what it has to costs nobody a certificate.
 	a.Change = func(c *x509.Certificate) { c.DNSNames = nil }
 	s.join(s.cluster().JoinTokens.Worker)
-	if p := s.ca.Problem(); !strings.Contains(p, `profile "swarm-worker" does not fit`) {
+	if p := s.ca.Problem(); !strings.Contains(p, `profile "swarm-worker" is unsuitable`) {
 		t.Errorf("the problem is %q", p)
 	}
 }
@@ -265,14 +265,14 @@ func TestReach_SaysWhatAProfileLacks(t *testing.T) {
 		change  func(*x509.Certificate)
 		says    string
 	}{
-		{"workers", "current", false, func(c *x509.Certificate) { c.DNSNames = nil }, `profile "swarm-worker" does not fit`},
+		{"workers", "current", false, func(c *x509.Certificate) { c.DNSNames = nil }, `profile "swarm-worker" is unsuitable`},
 		{"the swarm has the key", "", false, func(c *x509.Certificate) { c.DNSNames = nil }, "it has to keep the request's subject"},
 		{"managers", "current", false, func(c *x509.Certificate) {
 			if len(c.ExtKeyUsage) == 2 {
 				c.ExtKeyUsage = c.ExtKeyUsage[:1]
 			}
-		}, `profile "swarm-manager" does not fit`},
-		{"roots", "current", true, func(c *x509.Certificate) { c.IsCA = false }, `profile "CA" does not fit`},
+		}, `profile "swarm-manager" is unsuitable`},
+		{"roots", "current", true, func(c *x509.Certificate) { c.IsCA = false }, `profile "CA" is unsuitable`},
 		{"roots are not needed", "current", false, func(c *x509.Certificate) { c.IsCA = false }, ""},
 	} {
 		a.Change = tt.change

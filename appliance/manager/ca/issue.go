@@ -88,7 +88,7 @@ func (c *CA) issue(ctx context.Context, snap *store.Snapshot, n *object.Node, r 
 	by := issuerOf(&cluster.RootCA)
 	root, err := c.parseRoot(by)
 	if err != nil {
-		return nil, fmt.Errorf("read root: %w", err)
+		return nil, fmt.Errorf("read root CA: %w", err)
 	}
 	cert, err := c.sign(ctx, cluster, root, who, r)
 	if err != nil {
@@ -138,7 +138,7 @@ func (c *CA) sign(ctx context.Context, cluster *object.Cluster, root *pki.Root, 
 		if err == nil {
 			return cert, nil
 		}
-		c.cfg.Logger.WarnContext(ctx, "issue certificates without the external authority", "err", err)
+		c.cfg.Logger.WarnContext(ctx, "the external CA failed; issuing the certificate without it", "err", err)
 	}
 	expiry := cluster.Spec.CAConfig.NodeCertExpiry
 	if expiry == 0 {

@@ -41,10 +41,10 @@ func (c *CA) Join(ctx context.Context, source netip.Addr, req *wire.JoinRequest)
 		if _, bad := errors.AsType[*tokenError](err); bad {
 			c.sources.punish(from, now)
 		}
-		c.cfg.Logger.WarnContext(ctx, "refused to let a machine join", "source", source, "host", req.Hostname, "err", err)
+		c.cfg.Logger.WarnContext(ctx, "refused a join request", "source", source, "host", req.Hostname, "err", err)
 		return nil, err
 	}
-	c.cfg.Logger.InfoContext(ctx, "let a machine join", "source", source, "host", req.Hostname, "addr", req.Addr, "node", reply.NodeID, "role", reply.Role)
+	c.cfg.Logger.InfoContext(ctx, "accepted a join request", "source", source, "host", req.Hostname, "addr", req.Addr, "node", reply.NodeID, "role", reply.Role)
 	return reply, nil
 }
 
@@ -143,7 +143,7 @@ func checkClock(theirs, now time.Time) error {
 		word = "behind"
 	}
 	return errkind.Errorf(errdefs.ErrInvalidArgument,
-		"the node's clock is %s %s the swarm's; certificates bear %s: set the clock and try again", off.Abs(), word, maxSkew)
+		"the node's clock is %s %s the swarm's; certificates tolerate a difference of at most %s: set the clock and try again", off.Abs(), word, maxSkew)
 }
 
 // longest is the largest length of a name or address, in bytes.

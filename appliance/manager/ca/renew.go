@@ -34,7 +34,7 @@ func (c *CA) Renew(ctx context.Context, from pki.Node, req *wire.RenewRequest) (
 		}
 		repeated := string(n.KeyHash) == string(r.hash[:])
 		if repeated && from.Generation >= n.Generation {
-			return nil, false, errkind.Errorf(errdefs.ErrInvalidArgument, "a renewal needs a new key")
+			return nil, false, errkind.Errorf(errdefs.ErrInvalidArgument, "a certificate renewal needs a new key")
 		}
 		return n, repeated, nil
 	})
@@ -58,20 +58,20 @@ func (c *CA) Reenrol(ctx context.Context, source netip.Addr, req *wire.ReenrolRe
 	}
 	chain, err := pki.ParseChain(req.Chain)
 	if err != nil || len(chain) > maxChain {
-		return nil, errkind.Errorf(errdefs.ErrInvalidArgument, "the former certificate cannot be read")
+		return nil, errkind.Errorf(errdefs.ErrInvalidArgument, "the previous certificate cannot be read")
 	}
 	if err = pki.CheckEndorsement(req.CSR, req.Signature, chain[0]); err != nil {
 		c.sources.punish(from, now)
-		return nil, errkind.Errorf(errdefs.ErrPermissionDenied, "enrol again: %w", err)
+		return nil, errkind.Errorf(errdefs.ErrPermissionDenied, "re-enrol node: %w", err)
 	}
 	i, err := c.replace(ctx, req.CSR, func(snap *store.Snapshot, r *request) (*object.Node, bool, error) {
 		return returning(snap, chain, r, now)
 	})
 	if err != nil {
-		c.cfg.Logger.WarnContext(ctx, "refused to enrol a node again", "source", source, "node", chain[0].Subject.CommonName, "err", err)
+		c.cfg.Logger.WarnContext(ctx, "refused to re-enrol a node", "source", source, "node", chain[0].Subject.CommonName, "err", err)
 		return nil, err
 	}
-	c.cfg.Logger.InfoContext(ctx, "enrolled a node again", "source", source, "node", i.node.ID, "role", i.node.CertRole)
+	c.cfg.Logger.InfoContext(ctx, "re-enrolled a node", "source", source, "node", i.node.ID, "role", i.node.CertRole)
 	return c.answer(i, nil)
 }
 
@@ -100,7 +100,7 @@ func (c *CA) replace(ctx context.Context, csr []byte, find func(*store.Snapshot,
 			return c.again(ctx, snap, n, r)
 		}
 		if other := byKey(snap, r.hash); other != nil && other.ID != n.ID {
-			return nil, errkind.Errorf(errdefs.ErrAlreadyExists, "the key is that of another node")
+			return nil, errkind.Errorf(errdefs.ErrAlreadyExists, "the key belongs to another node")
 		}
 		n = n.Clone().(*object.Node)
 		n.CertRole = Role(n)
@@ -109,7 +109,7 @@ func (c *CA) replace(ctx context.Context, csr []byte, find func(*store.Snapshot,
 			return i, err
 		}
 	}
-	return nil, errkind.Errorf(errdefs.ErrUnavailable, "the node conflicts with other changes; try again")
+	return nil, errkind.Errorf(errdefs.ErrUnavailable, "cannot update the node because of concurrent changes; try again")
 }
 
 // standing returns the node of a certificate that was not revoked.
@@ -121,7 +121,7 @@ func standing(snap *store.Snapshot, from pki.Node) (*object.Node, error) {
 	n, ok := snap.Nodes.Get(from.ID)
 	switch {
 	case from.Cluster != c.ID:
-		return nil, errkind.Errorf(errdefs.ErrPermissionDenied, "Permission denied: node %s is of another swarm", from.ID)
+		return nil, errkind.Errorf(errdefs.ErrPermissionDenied, "Permission denied: node %s belongs to another swarm", from.ID)
 	case !ok:
 		return nil, errkind.Errorf(wire.ErrRemoved, "Permission denied: node %s was removed from swarm", from.ID)
 	case from.Generation < n.MinGeneration:
@@ -138,7 +138,7 @@ func returning(snap *store.Snapshot, chain []*x509.Certificate, r *request, now 
 	}
 	who, err := former(&c.RootCA, chain, now)
 	if err != nil {
-		return nil, false, errkind.Errorf(errdefs.ErrPermissionDenied, "enrol again: %w", err)
+		return nil, false, errkind.Errorf(errdefs.ErrPermissionDenied, "re-enrol node: %w", err)
 	}
 	n, err := standing(snap, who)
 	if err != nil {
@@ -148,7 +148,7 @@ func returning(snap *store.Snapshot, chain []*x509.Certificate, r *request, now 
 	// An older certificate of a manager may have been stolen. Only the last one is
 	// accepted, or a repeated request with the key that came after it.
 	if Role(n) == swarm.NodeRoleManager && who.Generation < n.Generation && !repeated {
-		return nil, false, errkind.Errorf(errdefs.ErrPermissionDenied, "enrol again: it is not the last certificate of manager %s", n.ID)
+		return nil, false, errkind.Errorf(errdefs.ErrPermissionDenied, "re-enrol node: this is not the latest certificate of manager %s", n.ID)
 	}
 	return n, repeated, nil
 }
@@ -180,5 +180,5 @@ func former(r *object.RootCA, chain []*x509.Certificate, now time.Time) (pki.Nod
 			return who, nil
 		}
 	}
-	return pki.Node{}, errors.New("the certificate is not of this swarm")
+	return pki.Node{}, errors.New("the certificate was not issued by this swarm")
 }

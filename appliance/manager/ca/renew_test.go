@@ -66,7 +66,7 @@ func TestRenew_IsOnlyForNodesThatAreThere(t *testing.T) {
 		text string
 	}{
 		"removed":       {gone, "Permission denied: node gone was removed from swarm"},
-		"another swarm": {foreign, "is of another swarm"},
+		"another swarm": {foreign, "belongs to another swarm"},
 		"revoked":       {revoked, "was revoked"},
 	} {
 		csr, _ := newCSR(t)
@@ -172,7 +172,7 @@ func TestReenrol_LetsExpiredNodesBackIn(t *testing.T) {
 		// The former certificate of a manager is not good for another key now;
 		// that of a worker is.
 		req := asked(t, m)
-		if _, err := s.ca.Reenrol(t.Context(), somewhere, req); err == nil || !strings.Contains(err.Error(), "not the last certificate") {
+		if _, err := s.ca.Reenrol(t.Context(), somewhere, req); err == nil || !strings.Contains(err.Error(), "not the latest certificate") {
 			t.Errorf("an older certificate of a manager: %v", err)
 		}
 		time.Sleep(time.Minute)

@@ -146,7 +146,7 @@ func apply(tx *store.Tx, s step, now time.Time, r renewalBatch) error {
 	case forget:
 		c.RootCA.Retired = retain(c.RootCA.Retired, now)
 	default:
-		return fmt.Errorf("no step of a change of root: %q", s.do)
+		return fmt.Errorf("unknown root CA rotation step: %q", s.do)
 	}
 	tx.Update(c)
 	return nil
@@ -162,7 +162,7 @@ func succeed(c *object.Cluster, now time.Time) error {
 	}
 	certs, err := pki.ParseChain(rot.Cert)
 	if err != nil {
-		return fmt.Errorf("read new root: %w", err)
+		return fmt.Errorf("read new root CA: %w", err)
 	}
 	kept := []object.RetiredRoot{{Cert: r.Cert, Cross: rot.Cross, Until: now.Add(retirement).UnixNano()}}
 	for _, old := range r.Retired {

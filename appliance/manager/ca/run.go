@@ -26,7 +26,7 @@ func (c *CA) Run(ctx context.Context) error {
 		s := plan(ch.Snapshot, now, batch)
 		tx, err := c.prepare(ctx, ch.Snapshot, s, now, batch)
 		if err != nil {
-			c.cfg.Logger.WarnContext(ctx, "could not change the root", "step", s.do, "err", err)
+			c.cfg.Logger.WarnContext(ctx, "could not rotate the root CA", "step", s.do, "err", err)
 			if err := loop.Wait(ctx, nil, now.Add(retryInterval)); err != nil {
 				return err
 			}
@@ -39,7 +39,7 @@ func (c *CA) Run(ctx context.Context) error {
 				continue
 			}
 			if !errors.Is(err, store.ErrSequence) {
-				return fmt.Errorf("change root: %w", err)
+				return fmt.Errorf("rotate root CA: %w", err)
 			}
 			if ctx.Err() != nil {
 				return ctx.Err()
@@ -81,7 +81,7 @@ func (c *CA) begin(ctx context.Context, cluster *object.Cluster, now time.Time) 
 	cfg, r := &cluster.Spec.CAConfig, &cluster.RootCA
 	old, err := pki.ParseRoot(r.Cert, r.Key)
 	if err != nil {
-		return fmt.Errorf("read root: %w", err)
+		return fmt.Errorf("read root CA: %w", err)
 	}
 	next, err := successor(cfg.SigningCACert, cfg.SigningCAKey, old, now)
 	if err != nil {
@@ -144,13 +144,13 @@ func (c *CA) crossSign(ctx context.Context, cluster *object.Cluster, old, next *
 func (c *CA) logStep(ctx context.Context, s step) {
 	switch s.do {
 	case begin:
-		c.cfg.Logger.InfoContext(ctx, "began to change the root")
+		c.cfg.Logger.InfoContext(ctx, "started rotating the root CA")
 	case issue:
-		c.cfg.Logger.InfoContext(ctx, "nodes trust the new root", "behind", names(s.nodes))
+		c.cfg.Logger.InfoContext(ctx, "nodes trust the new root CA", "behind", names(s.nodes))
 	case ask:
 		c.cfg.Logger.InfoContext(ctx, "asked nodes to renew their certificates", "count", len(s.nodes))
 	case finish:
-		c.cfg.Logger.InfoContext(ctx, "changed the root", "behind", names(s.nodes))
+		c.cfg.Logger.InfoContext(ctx, "rotated the root CA", "behind", names(s.nodes))
 	default:
 	}
 }

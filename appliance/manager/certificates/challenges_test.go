@@ -42,7 +42,7 @@ func TestRun_FollowsARedirectAsTheAuthorityDoes(t *testing.T) {
 	secure := &httptest.Server{Listener: l, Config: &http.Server{Handler: toProxy}}
 	for to, want := range map[string]string{
 		"http://" + shop + "PATH":        "in a loop",
-		"https://" + shop + ":8443PATH":  "only to names, on the ports 80 and 443",
+		"https://" + shop + ":8443PATH":  "only to host names, on ports 80 and 443",
 		"https://" + shop + "/login?a=b": "to another path at https://" + shop + ";",
 	} {
 		if location.Store(&to); secure.URL == "" {
@@ -137,7 +137,7 @@ func TestRun_ValidatesByDNS(t *testing.T) {
 	for _, host := range hosts {
 		verify(t, r.await("auto/"+host, "a certificate for "+host, tidied), strings.Replace(host, "*", "any", 1), r.pebble.Root(t))
 	}
-	r.fails(away, "DNS does not answer for away.example.net") // Knot is no resolver
+	r.fails(away, "the DNS lookup of away.example.net failed") // Knot is no resolver
 	if shared, aliased := r.values("_acme-challenge.example.com"), r.values("shop.acme.example.com"); shared != 1 || aliased != 0 {
 		t.Errorf("the records are left with %d and %d values", shared, aliased)
 	}

@@ -119,24 +119,24 @@ func (j *job) explain(err error) *attemptError {
 		f.until = j.client.retryAfter
 	}
 	_, untrusted := errors.AsType[x509.UnknownAuthorityError](err)
-	advice := "it is asked again"
+	advice := "the request will be retried"
 	switch {
 	case is(err, acme.ProblemTypeRateLimited) || j.client.status == http.StatusTooManyRequests:
 		if f.until.IsZero() {
 			f.until = time.Now().Add(time.Hour)
 		}
-		advice = "it is asked again at " + f.until.UTC().Format(time.RFC3339)
+		advice = "the request will be retried at " + f.until.UTC().Format(time.RFC3339)
 	case is(err, acme.ProblemTypeRejectedIdentifier):
 		advice = "for a private name, set the label skep.http.tls to internal"
 	case is(err, acme.ProblemTypeInvalidContact), is(err, acme.ProblemTypeUnsupportedContact):
-		advice = "set another address with skep http enable --email"
+		advice = "set another email address with 'skep http enable --email'"
 	case is(err, acme.ProblemTypeExternalAccountRequired):
-		advice = "give the key of your account there to skep http enable --eab-kid ID --eab-hmac-file FILE"
+		advice = "specify the key of your account at that CA with 'skep http enable --eab-kid ID --eab-hmac-file FILE'"
 	case untrusted:
-		advice = "give the root certificate of its server to skep http enable --directory-ca"
+		advice = "specify the root certificate of the CA's server with 'skep http enable --directory-ca'"
 	case j.client.status == 0:
 		advice = "check the URL, and that the managers can reach it"
 	}
-	f.text = fmt.Sprintf("the request to the authority %s failed: %s; %s", j.settings.Directory, detail(err), advice)
+	f.text = fmt.Sprintf("the request to the CA %s failed: %s; %s", j.settings.Directory, detail(err), advice)
 	return f
 }

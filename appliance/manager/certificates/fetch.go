@@ -39,7 +39,7 @@ const (
 // names only, on the ports 80 and 443, and without verifying certificates. cause explains wrong and astray.
 func fetch(ctx context.Context, resolver *net.Resolver, addr netip.Addr, host, token, answer string) (_ reply, cause string) {
 	if !reachable(addr) {
-		return wrong, "no authority can reach such an address"
+		return wrong, "no CA can reach such an address"
 	}
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
@@ -60,13 +60,13 @@ func fetch(ctx context.Context, resolver *net.Resolver, addr netip.Addr, host, t
 		case status == http.StatusOK && body == answer:
 			return right, ""
 		case next == nil && redirects == 0:
-			return wrong, fmt.Sprintf("it answers the challenge with another page, of status %d", status)
+			return wrong, fmt.Sprintf("it responds to the challenge with a different page, status %d", status)
 		case next == nil && !strings.HasSuffix(at.Path, token):
 			return astray, "to another path at " + origin(at)
 		case next == nil:
-			return astray, fmt.Sprintf("to %s, where it gets another page, of status %d", origin(at), status)
+			return astray, fmt.Sprintf("to %s, which returns a different page, status %d", origin(at), status)
 		case !followed(next):
-			return astray, fmt.Sprintf("to %s, though authorities follow redirects only to names, on the ports 80 and 443", origin(next))
+			return astray, fmt.Sprintf("to %s, but CAs follow redirects only to host names, on ports 80 and 443", origin(next))
 		case redirects == maxRedirects:
 			return astray, "in a loop"
 		}
@@ -80,7 +80,7 @@ func reachable(addr netip.Addr) bool { return addr.IsGlobalUnicast() || addr.IsL
 func dialer(resolver *net.Resolver, host string, addr netip.Addr) func(context.Context, string, string) (net.Conn, error) {
 	d := net.Dialer{Resolver: resolver, Control: func(_, address string, _ syscall.RawConn) error {
 		if to, err := netip.ParseAddrPort(address); err != nil || !reachable(to.Addr().Unmap()) {
-			return errors.New("no authority can reach its address")
+			return errors.New("no CA can reach its address")
 		}
 		return nil
 	}}

@@ -41,7 +41,7 @@ func sign(authority object.SiteAuthority, c *object.Certificate, now time.Time) 
 	key, keyPEM := newKey()
 	leaf, err := issue(authority, c.Host, &key.PublicKey, now)
 	if err != nil {
-		c.Error, c.Failing = "the swarm's authority cannot sign the certificate: "+detail(err), now.UnixNano()
+		c.Error, c.Failing = "the swarm's internal CA cannot sign the certificate: "+detail(err), now.UnixNano()
 		return c
 	}
 	install(c, leaf, encode("CERTIFICATE", leaf.Raw), keyPEM)

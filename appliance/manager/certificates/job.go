@@ -159,7 +159,7 @@ func (j *job) stored() *object.Proxy {
 	return j.settings
 }
 
-var errStore = errors.New("the swarm cannot store the order")
+var errStore = errors.New("the swarm cannot store the certificate order")
 
 func (j *job) propose(ctx context.Context, o object.Object) (uint64, error) {
 	tx := store.Begin(j.keeper.Store.Snapshot())

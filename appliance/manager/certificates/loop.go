@@ -1,9 +1,9 @@
 // Package certificates gets and renews the certificates of the proxy's routes: by ACME with the
-// challenges HTTP-01 and DNS-01, or from an authority of the swarm's own.
+// challenges HTTP-01 and DNS-01, or from the swarm's internal CA.
 //
-// Only the leader talks to the authority. Whatever the authority counts is in the store before it
-// is spent, so a new leader continues the order of the last one and stays within the same limits.
-// A failure that costs nothing there, such as a wrong DNS record, is retried by a timer in memory
+// Only the leader talks to the CA. Every request that counts against the CA's rate limits is recorded in the store
+// before it is sent, so a new leader continues its predecessor's order and stays within the same limits.
+// A failure that does not count against them, such as a wrong DNS record, is retried by a timer in memory
 // and is written only when its text changes.
 //
 // Each host has its own certificate and its own attempts. No failure ends the leader's term.

@@ -169,7 +169,7 @@ func (j *job) lostIfRefused(err error) error {
 // pause waits before the authority is asked again, for longer if it has asked for that.
 func (j *job) pause(ctx context.Context, d time.Duration) error {
 	if pace.Pause(ctx, max(d, time.Until(j.client.retryAfter))) != nil {
-		return &attemptError{text: "the authority has not finished the order yet; it is asked again", until: j.client.retryAfter}
+		return &attemptError{text: "the CA has not finished the certificate order yet; Skep will check again", until: j.client.retryAfter}
 	}
 	return nil
 }
@@ -196,7 +196,7 @@ func (j *job) accept(ctx context.Context, order acme.Order) error {
 		}
 		i := slices.IndexFunc(authz.Challenges, func(c acme.Challenge) bool { return c.Type == kind })
 		if i < 0 || !validToken(authz.Challenges[i].Token) {
-			return &attemptError{spent: true, text: "the authority offers no usable challenge " + strings.ToUpper(kind) +
+			return &attemptError{spent: true, text: "the CA offers no usable challenge " + strings.ToUpper(kind) +
 				" for the name: set the label skep.http.tls to internal or secret:NAME"}
 		}
 		challenge := authz.Challenges[i]
@@ -222,7 +222,7 @@ func (j *job) finalize(ctx context.Context, order acme.Order) (acme.Order, error
 	c := j.record()
 	key, err := parseKey(c.Order.PrivateKey)
 	if err != nil {
-		return order, &attemptError{spent: true, text: "the key of the stored order is damaged; a new order follows"}
+		return order, &attemptError{spent: true, text: "the key of the stored order is damaged; a new certificate order will be placed"}
 	}
 	csr, err := x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{DNSNames: []string{c.Host}}, key)
 	if err != nil {
@@ -237,7 +237,7 @@ func (j *job) finalize(ctx context.Context, order acme.Order) (acme.Order, error
 
 // invalid explains an order that has failed.
 func (j *job) invalid(ctx context.Context, order acme.Order) error {
-	cause := "the order has expired"
+	cause := "the certificate order has expired"
 	if order.Error != nil {
 		cause = detail(*order.Error)
 	}
@@ -249,11 +249,11 @@ func (j *job) invalid(ctx context.Context, order acme.Order) error {
 			}
 		}
 	}
-	advice := "check that its DNS records lead to the swarm, and that port 80 is open to the authority"
+	advice := "check that its DNS records point to the swarm, and that the CA can reach port 80"
 	if j.byDNS() {
-		advice = "check that the zone of its DNS provider is the one that the authority sees"
+		advice = "check that the zone of its DNS provider is the one that the CA sees"
 	} else if len(j.silent) > 0 {
-		advice = fmt.Sprintf("nothing answers on port 80 of %s: start that machine, or remove its DNS record", strings.Join(j.silent, ", "))
+		advice = fmt.Sprintf("nothing responds on port 80 of %s: start that machine, or remove its DNS record", strings.Join(j.silent, ", "))
 	}
-	return &attemptError{spent: true, text: fmt.Sprintf("the authority could not validate %s: %s; %s", j.record().Host, cause, advice)}
+	return &attemptError{spent: true, text: fmt.Sprintf("the CA could not validate %s: %s; %s", j.record().Host, cause, advice)}
 }

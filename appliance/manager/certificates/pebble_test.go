@@ -114,7 +114,7 @@ func TestRun_SpendsNothingUntilTheNameLeadsToTheProxies(t *testing.T) {
 	r.lead(r.Local)
 	r.fails(shop, "DNS has no address for "+shop)
 	r.pebble.SetAddresses(t, shop, dead)
-	r.fails(shop, "leads to "+dead.String()+", where nothing answers")
+	r.fails(shop, "resolves to "+dead.String()+", where nothing responds")
 
 	index, asked := r.Snapshot().Index, r.asked.Load()
 	r.until("more attempts", func() bool { return r.asked.Load() > asked+2 })
@@ -122,8 +122,8 @@ func TestRun_SpendsNothingUntilTheNameLeadsToTheProxies(t *testing.T) {
 		t.Error("the same failure was written again")
 	}
 	r.pebble.SetAddresses(t, shop, r.proxy, other)
-	r.fails(shop, "leads to "+other.String()+", which is not this swarm's proxy")
-	r.fails(shop, "if that is the address of web1, whose proxy lacks the challenge")
+	r.fails(shop, "resolves to "+other.String()+", which is not this swarm's proxy")
+	r.fails(shop, "if that is the address of web1, whose proxy has not received the challenge")
 	r.wantOrders(0)
 	r.pebble.SetAddresses(t, shop, r.proxy, dead)
 	verify(t, r.issued(1), shop, r.pebble.Root(t))
@@ -136,7 +136,7 @@ func TestRun_NamesTheDeadMachineThatTheAuthorityAsked(t *testing.T) {
 	r.pebble.SetAddresses(t, shop, dead, r.proxy)
 	route(t, r.Local, shop, "auto")
 	r.lead(r.Local)
-	r.fails(shop, "nothing answers on port 80 of "+dead.String())
+	r.fails(shop, "nothing responds on port 80 of "+dead.String())
 }
 
 func TestRun_WaitsForAProxyButNotForItsNodeToBeReady(t *testing.T) {
@@ -196,7 +196,7 @@ func TestRun_FollowsTheSettings(t *testing.T) {
 
 	second := r.startPebble()
 	r.set(func(p *object.Proxy) { p.Directory = second.Directory })
-	if c := r.fails(shop, "give the root certificate"); !bytes.Equal(c.Chain, first.Chain) {
+	if c := r.fails(shop, "specify the root certificate"); !bytes.Equal(c.Chain, first.Chain) {
 		t.Error("the old certificate is not served meanwhile")
 	}
 	r.set(func(p *object.Proxy) { p.Directory = r.pebble.Directory })

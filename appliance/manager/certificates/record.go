@@ -35,9 +35,9 @@ func (j *job) locate(ctx context.Context) (string, *object.DNSProvider, error) {
 	if zone := httproute.Provider(j.settings, name); zone != nil {
 		return name, zone, nil
 	}
-	text := fmt.Sprintf("%s is an alias of %s, whose zone has no DNS provider: add one with skep http dns add, or remove the CNAME record", first, name)
+	text := fmt.Sprintf("%s is an alias of %s, whose zone has no DNS provider: add one with 'skep http dns add', or remove the CNAME record", first, name)
 	if name == first {
-		text = first + " is in no zone of a DNS provider: add a CNAME record that leads from it into such a zone"
+		text = first + " is not in a zone that has a DNS provider: add a CNAME record that points from it into such a zone"
 	}
 	return "", nil, &attemptError{local: true, text: text}
 }
@@ -69,7 +69,7 @@ func (j *job) presentRecord(ctx context.Context, value string) error {
 		}
 		if err != nil {
 			return &attemptError{text: fmt.Sprintf("the DNS provider of %s (%s) did not set the record %s: %s; "+
-				"to change its settings or credentials, run skep http dns add again", zone.Zone, zone.Kind, name, detail(err))}
+				"to change its settings or credentials, run 'skep http dns add' again", zone.Zone, zone.Kind, name, detail(err))}
 		}
 		j.memory.added = value
 	}
@@ -105,7 +105,7 @@ func (j *job) removeRecord(ctx context.Context) error {
 		}
 		if err != nil {
 			j.memory.removals++
-			return &attemptError{text: fmt.Sprintf("the TXT record %s stays: %s", stored.Record, detail(err))}
+			return &attemptError{text: fmt.Sprintf("the TXT record %s could not be removed: %s", stored.Record, detail(err))}
 		}
 	}
 	j.memory.removals = 0

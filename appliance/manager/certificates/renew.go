@@ -30,7 +30,7 @@ func (j *job) download(ctx context.Context, order acme.Order) error {
 	was, chain, now := j.record(), chains[0], time.Now()
 	leaf, err := usable(chain.ChainPEM, was.Order.PrivateKey, was.Host)
 	if err != nil {
-		return &attemptError{spent: true, text: "the authority has sent a certificate that is of no use: " + detail(err)}
+		return &attemptError{spent: true, text: "the CA sent an unusable certificate: " + detail(err)}
 	}
 	_, err = j.update(ctx, func(c *object.Certificate) {
 		install(c, leaf, chain.ChainPEM, c.Order.PrivateKey)
@@ -55,7 +55,7 @@ func (j *job) download(ctx context.Context, order acme.Order) error {
 // usable returns the first certificate of a chain, if the proxies can serve a host with it.
 func usable(chain, key []byte, host string) (*x509.Certificate, error) {
 	if len(chain) > maxChain {
-		return nil, fmt.Errorf("the chain has more than %d KiB", maxChain>>10)
+		return nil, fmt.Errorf("the certificate chain is larger than %d KiB", maxChain>>10)
 	}
 	pair, err := tls.X509KeyPair(chain, key)
 	if err != nil {

@@ -31,7 +31,7 @@ func (j *job) rehearse(ctx context.Context) error {
 	isWildcard, hasProvider := httpspec.Wildcard(host), httproute.ByDNS(j.settings, host)
 	switch {
 	case isWildcard && !hasProvider:
-		return &attemptError{local: true, text: "a wildcard needs a DNS provider for its zone: add one with skep http dns add"}
+		return &attemptError{local: true, text: "a wildcard certificate needs a DNS provider for its zone: add one with 'skep http dns add'"}
 	case !hasProvider:
 		return j.rehearseRequest(ctx)
 	}
@@ -71,7 +71,7 @@ func (j *job) present(ctx context.Context, token, answer string) error {
 		version = j.memory.version
 	}
 	if !j.anyProxy() {
-		return &attemptError{local: true, text: "no node that is up runs the proxy: check the constraints of skep http enable"}
+		return &attemptError{local: true, text: "no node that is up runs the proxy: check the constraints set with 'skep http enable'"}
 	}
 	behind, err := j.awaitProxies(ctx, version)
 	if err != nil || j.settings.NoSelfCheck || j.checked && len(behind) == 0 {
@@ -79,7 +79,7 @@ func (j *job) present(ctx context.Context, token, answer string) error {
 	}
 	err = j.selfCheck(ctx, token, answer)
 	if failed, ok := errors.AsType[*attemptError](err); ok && len(behind) > 0 {
-		failed.text += fmt.Sprintf("; or, if that is the address of %s, whose proxy lacks the challenge, start or unlock that node", j.names(behind))
+		failed.text += fmt.Sprintf("; or, if that is the address of %s, whose proxy has not received the challenge, start or unlock that node", j.names(behind))
 	}
 	return err
 }
@@ -161,10 +161,10 @@ func (j *job) lookUp(ctx context.Context, host string) ([]netip.Addr, error) {
 	defer cancel()
 	addrs, err := j.keeper.resolver.LookupNetIP(ctx, "ip", host+".")
 	if dns, ok := errors.AsType[*net.DNSError](err); ok && !dns.Temporary() {
-		return nil, &attemptError{local: true, text: fmt.Sprintf("DNS has no address for %s: add an A or AAAA record that leads to the swarm", host)}
+		return nil, &attemptError{local: true, text: fmt.Sprintf("DNS has no address for %s: add an A or AAAA record that points to the swarm", host)}
 	}
 	if err != nil {
-		return nil, &attemptError{local: true, text: fmt.Sprintf("DNS does not answer for %s: check the domain's name servers, and those of the managers", host)}
+		return nil, &attemptError{local: true, text: fmt.Sprintf("the DNS lookup of %s failed: check the domain's name servers, and those of the managers", host)}
 	}
 	for i := range addrs {
 		addrs[i] = addrs[i].Unmap()
@@ -178,17 +178,17 @@ func (j *job) lookUp(ctx context.Context, host string) ([]netip.Addr, error) {
 // A machine that is down among others is no such reason. The authority picks an address and may
 // fail, but the limits allow for that, and waiting for the machine could let the certificate expire.
 func judge(host string, by map[reply][]string, why map[reply]string) string {
-	const passOn = "pass requests for " + httpspec.ChallengePath + " on to the swarm"
+	const passOn = "forward requests for " + httpspec.ChallengePath + " to the swarm"
 	switch {
 	case len(by[wrong]) > 0:
-		return fmt.Sprintf("%s leads to %s, which is not this swarm's proxy (%s): correct the DNS record, or, if that is your balancer or CDN, let it %s",
+		return fmt.Sprintf("%s resolves to %s, which is not this swarm's proxy (%s): correct the DNS record, or, if that is your load balancer or CDN, make it %s",
 			host, strings.Join(by[wrong], ", "), why[wrong], passOn)
 	case len(by[astray]) > 0:
-		return fmt.Sprintf("%s leads to %s, which redirects the challenge %s; if that is your balancer or CDN, let it %s, and else correct the DNS record",
+		return fmt.Sprintf("%s resolves to %s, which redirects the challenge %s; if that is your load balancer or CDN, make it %s; otherwise correct the DNS record",
 			host, strings.Join(by[astray], ", "), why[astray], passOn)
 	case len(by[right]) == 0 && len(by[silent]) > 0:
-		return fmt.Sprintf("%s leads to %s, where nothing answers on port 80: correct the DNS record or open the port; "+
-			"if only the managers can't reach that address, run skep http enable --self-check=false", host, strings.Join(by[silent], ", "))
+		return fmt.Sprintf("%s resolves to %s, where nothing responds on port 80: correct the DNS record or open the port; "+
+			"if only the managers can't reach that address, run 'skep http enable --self-check=false'", host, strings.Join(by[silent], ", "))
 	}
 	return ""
 }

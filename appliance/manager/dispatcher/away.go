@@ -172,6 +172,6 @@ func (t *term) markAway(node string, c *clock) {
 		delete(t.sessions, node)
 		s.queue(func(o *outbox) { o.refuse = fmt.Errorf("node %s: %s", node, msgMissed) })
 	}
-	t.cfg.Logger.Warn("a node is away and keeps its tasks", "node", node, "hostname", t.hostname(node))
+	t.cfg.Logger.Warn("a node is disconnected, but its containers are still running, so it keeps its tasks", "node", node, "hostname", t.hostname(node))
 	t.reportLocked(report{node: node, state: swarm.NodeStateDisconnected, message: object.NodeAway})
 }

@@ -49,7 +49,7 @@ func (t *term) followCopies(now time.Time) {
 			t.reportLocked(report{node: node, copyAt: new("")})
 		case !c.certain && s != nil && own != nil && s.address != c.address && own.heard.After(c.first):
 			c.certain = true
-			t.cfg.Logger.Warn("refused a copy of a node", "node", node, "original", s.address, "copy", c.address)
+			t.cfg.Logger.Warn("refused a second machine with the same node identity", "node", node, "original", s.address, "copy", c.address)
 			t.reportLocked(report{node: node, copyAt: new(c.address)})
 		}
 	}

@@ -34,9 +34,9 @@
 // that is down are orphaned. A node whose session has ended gets a second more for every
 // hundred that have none, since the manager cannot take them all at once.
 //
-// A node without a session whose keeper answers that its containers run is away, not down
+// A node without a session whose keeper process reports running containers is away, not down
 // (package net/presence): it is disconnected, and keeps its tasks for as long as the keeper
-// answers. Time in which the leader did not run counts against no node. After an outage of the
+// responds. Time in which the leader was stalled does not count towards any timeout. After an outage of the
 // whole swarm, the message of a node says that it has not come back yet (package store/homes).
 //
 // The stop of a task waits for every node that is not down and may send connections to it: for

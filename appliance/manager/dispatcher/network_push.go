@@ -36,10 +36,10 @@ func (t *term) followNetworks(ch store.Changes, now time.Time) endpoints.Result 
 	result := t.networkPush.subscribers.Follow(ch, now)
 	t.networkPush.followed.Store(ch.Snapshot)
 	if len(result.Late) > 0 {
-		t.cfg.Logger.Warn("let tasks stop although these nodes may still send connections to them", "nodes", result.Late)
+		t.cfg.Logger.Warn("allowed tasks to stop although these nodes may still send connections to them", "nodes", result.Late)
 	}
 	for _, err := range result.Refused {
-		t.cfg.Logger.Warn("a fact of a network is not sent to nodes", "err", err)
+		t.cfg.Logger.Warn("an invalid network record was not sent to the nodes", "err", err)
 	}
 	return result
 }

@@ -49,7 +49,7 @@ func (t *term) noteRunning(now time.Time) {
 	if pause <= minPause {
 		return
 	}
-	t.cfg.Logger.Warn("the leader did not run; the time counts against no node", "for", pause.Round(100*time.Millisecond))
+	t.cfg.Logger.Warn("the leader's process was stalled; that time does not count towards heartbeat timeouts", "for", pause.Round(100*time.Millisecond))
 	if from := now.Add(min(pause, leaderHeartbeats*t.period())); from.After(t.judgeFrom) {
 		t.judgeFrom = from
 	}

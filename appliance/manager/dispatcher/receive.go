@@ -54,7 +54,7 @@ func (t *term) handle(s *session, m *wire.Message) error {
 			s.queue(func(o *outbox) { o.acknowledge = max(o.acknowledge, seq) })
 		}})
 	default:
-		t.logRejected(s, errors.New("a message that managers do not expect"))
+		t.logRejected(s, errors.New("unexpected message type for a manager"))
 	}
 	return nil
 }
@@ -72,7 +72,7 @@ func (t *term) describe(s *session, d *wire.Describe) error {
 func (t *term) logTakenReplica(s *session, m *wire.Replica) {
 	snap := t.cfg.Store.Snapshot()
 	if n, ok := snap.Nodes.Get(s.node); ok && m != nil && n.Spec.Role == swarm.NodeRoleManager && taken(snap, s.node, m.RaftID) {
-		t.logRejected(s, fmt.Errorf("it says that it is the manager %s, which is another node", m.RaftID))
+		t.logRejected(s, fmt.Errorf("it claims to be the manager %s, which is another node", m.RaftID))
 	}
 }
 
@@ -81,7 +81,7 @@ func (t *term) logTakenReplica(s *session, m *wire.Replica) {
 func (t *term) logRejected(s *session, err error) {
 	if err != nil && err.Error() != s.lastRejected {
 		s.lastRejected = err.Error()
-		t.cfg.Logger.Error("node not understood in part", "node", s.node, "err", err)
+		t.cfg.Logger.Error("rejected part of a node's message", "node", s.node, "err", err)
 	}
 }
 
@@ -89,7 +89,7 @@ func (t *term) logRejected(s *session, err error) {
 // reports wait, so that a node cannot fill the manager's memory.
 func (t *term) take(s *session, r report) error {
 	if s.pending.Add(1) > maxPending {
-		return errkind.Errorf(errdefs.ErrResourceExhausted, "node %s reports faster than can be stored", s.node)
+		return errkind.Errorf(errdefs.ErrResourceExhausted, "node %s sends reports faster than they can be stored", s.node)
 	}
 	done := r.done
 	r.done = func() {

@@ -99,7 +99,7 @@ func (t *term) commitAll(ctx context.Context, reports []report) error {
 		r := reports[0]
 		half := len(r.tasks) / 2
 		if half == 0 {
-			t.cfg.Logger.ErrorContext(ctx, "node's report not stored", "node", r.node, "err", err)
+			t.cfg.Logger.ErrorContext(ctx, "could not store a node's report", "node", r.node, "err", err)
 			return nil
 		}
 		rest := report{node: r.node, tasks: r.tasks[half:]}

@@ -62,7 +62,7 @@ func (t *term) await(ctx context.Context, name string, p *pairing) (net.Conn, er
 	case <-t.ended:
 		return nil, errNotLeading()
 	case <-timer.C:
-		return nil, errkind.Errorf(errdefs.ErrUnavailable, "node %s does not answer", p.node)
+		return nil, errkind.Errorf(errdefs.ErrUnavailable, "node %s does not respond", p.node)
 	case <-ctx.Done():
 		return nil, context.Cause(ctx)
 	}

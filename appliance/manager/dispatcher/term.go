@@ -91,7 +91,7 @@ func (t *term) register(s *session, now time.Time) error {
 	if original, refused := t.refuseCopy(s, now); refused {
 		// Not counted as a registration: it does not come from the node itself.
 		return errkind.Errorf(errdefs.ErrPermissionDenied,
-			"node %s is connected from elsewhere (%s): another machine has the same identity, as after its data directory was copied; run \"docker swarm leave --force\" on the one that is not to be the node",
+			"node %s is connected from elsewhere (%s): another machine has the same identity, as after its data directory was copied; run 'docker swarm leave --force' on the machine that should not be this node",
 			s.node, cmp.Or(original, "this manager"))
 	}
 	var late []time.Time

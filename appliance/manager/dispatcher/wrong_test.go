@@ -31,7 +31,7 @@ type wrong struct {
 // wrongs are by the fields of [wire.Message].
 func wrongs() map[string][]wrong {
 	only := func(m wire.Message) []wrong {
-		return []wrong{{"for nodes", m, "a message that managers do not expect"}}
+		return []wrong{{"for nodes", m, "unexpected message type for a manager"}}
 	}
 	say := func(what, told string, s ...wire.TaskStatus) wrong {
 		return wrong{what, wire.Message{Statuses: &wire.Statuses{Sequence: 1, Tasks: s}}, told}

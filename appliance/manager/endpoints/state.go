@@ -1,7 +1,7 @@
 // Package endpoints derives from the store what nodes need for the swarm's networks:
 // hosts, networks, services and endpoints, and the state of each.
 //
-// [State] follows the store at a cost in proportion to the changes, and encodes each
+// Each such record is called a fact. [State] follows the store incrementally, and encodes each
 // fact once. A node is sent the facts of the networks that its own tasks and
 // standalone containers are on and of the routing mesh and, if there are any such
 // networks, all hosts. Routes and certificates go only to the nodes that run the proxy

@@ -2,8 +2,8 @@
 // or lack the resources that the tasks reserve.
 //
 // It examines ready and active nodes when they change. Tasks of one service are evicted
-// one at a time: the next one runs on until the replacement of the last one runs. Changes
-// of the service itself are handled by the updater. No task is evicted while the order of start
+// one at a time: the next one keeps running until the previous one's replacement runs. Changes
+// to the service itself are handled by the updater. No task is evicted while the start order
 // holds its service back.
 package enforcer
 

@@ -92,11 +92,11 @@ func (l *loss) lose(d api.LostData) {
 	ago := func(at time.Time) string { return strings.ToLower(units.HumanDuration(l.Now.Sub(at))) + " ago" }
 	switch {
 	case !d.Copy.IsZero():
-		d.Lost = "the changes since its copy, " + ago(d.Copy)
+		d.Lost = "the changes since its last copy, " + ago(d.Copy)
 	case !d.Backup.IsZero() && d.Type == "image": // the record does not say which images a backup has
 		d.Lost = "all of it, unless it was backed up with the swarm " + ago(d.Backup)
 	case !d.Backup.IsZero():
-		d.Lost = "the changes since its backup, " + ago(d.Backup)
+		d.Lost = "the changes since its last backup, " + ago(d.Backup)
 	default:
 		d.Lost = "all of it"
 	}

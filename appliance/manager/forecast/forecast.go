@@ -1,7 +1,7 @@
-// Package forecast says what would happen if a node's machine died now.
+// Package forecast predicts what would happen if a node failed now, for 'skep status --if-lost'.
 //
 // It decides nothing itself. It marks the node as down in a fork of the store, runs the leader's plans there until
-// they rest (simulate.go), and describes the difference. The other nodes are assumed to do what they are told: a task
+// they make no more changes (simulate.go), and describes the difference. The other nodes are assumed to do what they are told: a task
 // that is assigned to one starts, if it can get its image. The swarm's state is never changed.
 package forecast
 
@@ -135,10 +135,10 @@ func (l *loss) quorum() (left []string) {
 		l.add("swarm", "", api.Waits, "it has no other manager")
 		l.lose(api.LostData{Type: "swarm state", Backup: l.stateBackup()})
 	default:
-		l.add("swarm", "", api.Waits, fmt.Sprintf("%d of %d managers are no quorum: running tasks go on, but nothing can change", len(left), all))
+		l.add("swarm", "", api.Waits, fmt.Sprintf("%d of %d managers are not a quorum: running tasks keep running, but nothing can be changed", len(left), all))
 	}
 	if c := l.State.Cluster(); c != nil && c.Spec.EncryptionConfig.AutoLockManagers {
-		l.out.Notes = append(l.out.Notes, "autolock is on: a manager that comes back waits for skep swarm unlock")
+		l.out.Notes = append(l.out.Notes, "autolock is on: a manager that comes back stays locked until you run 'skep swarm unlock'")
 	}
 	if len(left) == 0 && l.State.WireGuard() && l.State.Nodes.Len() > all+1 {
 		l.out.Notes = append(l.out.Notes, "without "+l.out.Node+", no manager relays between workers behind NAT")
@@ -164,7 +164,7 @@ func (l *loss) hiddenWorkers(managers []string) (cutOff []*object.Node) {
 		if len(missed) == 0 || inRaft(n) || isDown(l.State, n.ID) {
 			continue
 		}
-		reason := "it reaches no other manager"
+		reason := "it cannot reach any other manager"
 		if len(missed) < len(managers) {
 			reason = "it is cut off if " + strings.Join(missed, " or ") + " becomes the leader"
 		}
@@ -184,7 +184,7 @@ func (l *loss) relays(managers []string) {
 		keepsARelay := slices.ContainsFunc(managers, func(name string) bool { return !slices.Contains(indirect, name) })
 		staysUp := !l.goesDown(n.ID) && !isDown(l.State, n.ID)
 		if staysUp && !keepsARelay {
-			l.add("worker", holders.Name(n), api.Waits, "its tasks go on, but their traffic reaches no other manager")
+			l.add("worker", holders.Name(n), api.Waits, "its tasks keep running, but no other manager can relay their traffic")
 		}
 	}
 }
@@ -218,7 +218,7 @@ func (l *loss) containers() {
 		switch {
 		case !l.goesDown(c.Current.Node):
 		case l.out.Quorum:
-			l.add("container", c.Name, api.Recovers, "it is created again without its files, if another node suits it")
+			l.add("container", c.Name, api.Recovers, "it is recreated without its files, if another node is suitable")
 		default:
 			l.add("container", c.Name, api.Waits, noQuorum)
 		}

@@ -20,7 +20,7 @@ import (
 	"skep/store/volumes"
 )
 
-const noQuorum = "nothing is replaced without a quorum"
+const noQuorum = "tasks are not replaced without a quorum"
 
 // services describes each service by the fate of its tasks.
 func (l *loss) services(down []*object.Node) {
@@ -149,13 +149,13 @@ func (l *loss) obstacle(svc *object.Service, lost, next *object.Task) string {
 	case next == nil:
 		return "its restart policy does not replace the task"
 	case l.missingEverywhere(lost) != "":
-		return "no other node that suits it has " + l.missingEverywhere(lost)
+		return "no other suitable node has " + l.missingEverywhere(lost)
 	case assigned(next) && l.lacksImageByID(next):
-		return "no other node can fetch its image, which it names by ID"
+		return "no other node can pull its image, which is specified by ID"
 	case next.Status.State == swarm.TaskStateRunning:
 		return ""
 	case !assigned(next):
-		return cmp.Or(l.strandedVolume(lost), next.Status.Err, "no node takes the task")
+		return cmp.Or(l.strandedVolume(lost), next.Status.Err, "no node can run the task")
 	case l.losesImage(imageOf(l.after, next)):
 		return "no other node has its image"
 	}
@@ -196,7 +196,7 @@ func (l *loss) strandedVolume(t *object.Task) string {
 			return "volume " + v.Name + " cannot fail over: " + l.held[v.ID]
 		case v.Vacant != 0 && len(l.volumesHere(t)) > 1: // another volume holds it back
 		case l.newestCopy(v) != nil:
-			return "it needs skep volume promote " + v.Name
+			return "it needs 'skep volume promote " + v.Name + "'"
 		default:
 			return "volume " + v.Name + " has no copy on a working node"
 		}
@@ -247,7 +247,7 @@ func (l *loss) missedRuns(svc *object.Service) string {
 	case l.losesImage(imageOf(l.State, t)):
 		return "no other node has its image"
 	case !fitsSomewhere(l.after, t) && fitsSomewhere(l.State, t):
-		return "no other node suits it"
+		return "no other node is suitable"
 	}
 	return l.strandedVolume(t)
 }

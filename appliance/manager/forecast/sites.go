@@ -93,9 +93,9 @@ func (l *loss) entrance(host string) api.LossEffect {
 	lostInDNS := slices.ContainsFunc(lost, isInDNS)
 	switch {
 	case lostInDNS && !slices.ContainsFunc(left, isInDNS):
-		return api.LossEffect{Outcome: api.Waits, Reason: "its DNS record points to " + nodeNames(lost) + ": change that to " + nodeNames(left) + ", or to a floating address"}
+		return api.LossEffect{Outcome: api.Waits, Reason: "its DNS record points to " + nodeNames(lost) + ": change that to " + nodeNames(left) + ", or to a floating IP"}
 	case lostInDNS:
-		return api.LossEffect{Outcome: api.Continues, Degraded: true, Reason: reach + ", and some wait until you remove the DNS record of " + nodeNames(lost)}
+		return api.LossEffect{Outcome: api.Continues, Degraded: true, Reason: reach + ", but some cannot connect until you remove the DNS record of " + nodeNames(lost)}
 	case len(lost) > 0 && !namesNode:
 		return api.LossEffect{Outcome: api.Continues, Degraded: true, Reason: reach + ", but only if DNS or a load balancer sends them there"}
 	}

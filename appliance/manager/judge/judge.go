@@ -1,13 +1,13 @@
-// Package judge fails a rolling update whose new tasks run, but answer HTTP requests with errors. It compares their
-// answers with those of the old tasks.
+// Package judge fails a rolling update whose new tasks run, but respond to HTTP requests with errors. It compares their
+// responses with those of the old tasks.
 //
 // Each node's proxy remembers the outcomes of every task's latest requests. While an update of a service with HTTP
 // routes has tasks in their monitor period, the leader asks all proxies twice a second, and writes its verdict into
 // the status of those tasks. Package replace then pauses the update or rolls it back.
 //
 // A wrong verdict would roll back a good release, so an error counts only if nothing but the new revision explains
-// it. In doubt the update waits for a while, and then goes on. A verdict is withdrawn when its task answers well
-// again.
+// it. If the evidence is unclear, the update waits for a while and then continues. A verdict is withdrawn when its
+// task responds correctly again.
 package judge
 
 import (
@@ -96,7 +96,7 @@ func nextPass(services []trial, lastAsked time.Time) time.Time {
 func logFailures(ctx context.Context, logger *slog.Logger, tasks []object.Object) {
 	for _, o := range tasks {
 		if t, ok := o.(*object.Task); ok && t.Reason == object.ReasonFailsRequests {
-			logger.WarnContext(ctx, "a new task fails its requests", "service", t.ServiceID, "task", t.ID, "why", t.Status.Err)
+			logger.WarnContext(ctx, "a new task responds to HTTP requests with errors", "service", t.ServiceID, "task", t.ID, "why", t.Status.Err)
 		}
 	}
 }

@@ -1,5 +1,5 @@
-// Package loop has what the manager's loops share: read the state, decide, write
-// conditionally, wait for changes.
+// Package loop is the common framework of the manager's control loops: read the state, decide,
+// write conditionally, and wait for changes.
 //
 // A loop's decision is a pure function, a [Plan], from a snapshot, the changed keys
 // and the time to [Changes]. [Follow] calls it after each change of the store and at

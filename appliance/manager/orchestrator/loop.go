@@ -26,11 +26,11 @@
 //
 // A move for rebalancing is begun by package rebalancer, and finished here: see [round.handOver].
 //
-// A task with a volume of the swarm stays on a drained node until the volume halts for its move.
-// Whenever a volume halts, or has another home or epoch, its tasks are replaced at once, whatever
+// A task with a swarm volume stays on a drained node until the volume halts for its move.
+// Whenever a volume halts, or has another home node or epoch, its tasks are replaced at once, whatever
 // the restart policy says.
 //
-// # Order of start
+// # Start order
 //
 // Package startorder says whether a service waits for others, and what its pre-deploy command does
 // next. While it waits, no task is released, and none is stopped in favour of a held one. Until the

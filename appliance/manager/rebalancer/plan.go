@@ -42,7 +42,7 @@ func Obstacle(snap *store.Snapshot, svc *object.Service, now time.Time) (why str
 		case t.Status.State != swarm.TaskStateRunning:
 			return "a task is starting", true
 		case t.Rebalanced && now.Sub(time.Unix(0, t.RunningSince)).Abs() < delay:
-			return "the delay of its updates has not passed", true
+			return "its update delay has not passed yet", true
 		case t.Rebalanced && shared(snap, t):
 			return "a task is stopping", true
 		}

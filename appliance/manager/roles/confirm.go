@@ -17,9 +17,9 @@ const (
 )
 
 var (
-	errSilent = errors.New("too few managers answer")
-	errBehind = errors.New("too few managers have the log")
-	errGone   = errors.New("the manager does not answer")
+	errSilent = errors.New("too few managers respond")
+	errBehind = errors.New("too few managers have caught up with the Raft log")
+	errGone   = errors.New("the manager does not respond")
 )
 
 // confirm checks that a change of the votes will not cost the quorum, which only a step to

@@ -24,7 +24,7 @@ const (
 // The reasons for removing a member.
 const (
 	removed = "the node was removed"
-	anew    = "the node has begun anew"
+	anew    = "the node has restarted with a new Raft ID"
 	demoted = "the node was demoted"
 )
 
@@ -94,7 +94,7 @@ func (v View) leave() Step {
 	step := v.out(func(replica.Server) bool { return true })
 	if way := v.makeWay(); step.Do == Demote && way.Do == Demote && !v.even() &&
 		!slices.ContainsFunc(v.electorate(), func(s replica.Server) bool { return s.ID == way.ID }) {
-		way.Why = "the node does not answer, and another is leaving"
+		way.Why = "the node does not respond, and another manager is leaving"
 		return way
 	}
 	return step
@@ -119,7 +119,7 @@ func (v View) out(which func(replica.Server) bool) (blocked Step) {
 func (v View) letIn() Step {
 	for n := range v.Snapshot.Managers() {
 		if v.wanted(n) && n.Status.State == swarm.NodeStateReady && !v.in(n.ID) {
-			return Step{Add, n.RaftID, n.ID, "the node is to be a manager"}
+			return Step{Add, n.RaftID, n.ID, "the node has the manager role"}
 		}
 	}
 	return Step{}

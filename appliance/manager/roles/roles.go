@@ -1,6 +1,6 @@
 // Package roles makes the Raft group match the roles of the nodes: it adds new managers,
-// gives votes to an odd number of those that have the log, and removes demoted and deleted
-// nodes.
+// makes an odd number of those that have caught up with the log voters, and removes demoted
+// and deleted nodes.
 //
 // It makes one change at a time, and only changes after which the reachable voters are still
 // a quorum. A demoted node becomes a worker only after it has left the Raft group. The package
@@ -12,7 +12,7 @@
 //
 // # Order of changes
 //
-// [Plan] first removes nodes that were demoted, deleted or started anew; then gives votes
+// [Plan] first removes nodes that were demoted, deleted or have a new Raft ID; then gives votes
 // to an odd number of those that have the log; then adds managers that have reported
 // their Raft ID; then transfers the leadership if the leader's node is drained.
 //
@@ -149,7 +149,7 @@ func (r *run) view(snap *store.Snapshot, now time.Time) View {
 // logBlocked logs once why a change is not made.
 func (r *run) logBlocked(ctx context.Context, s Step) {
 	if s != r.last {
-		r.cfg.Logger.WarnContext(ctx, "managers not changed", "step", string(s.Do), "node", s.NodeID, "raft", s.ID, "why", s.Why)
+		r.cfg.Logger.WarnContext(ctx, "could not change the Raft membership", "step", string(s.Do), "node", s.NodeID, "raft", s.ID, "why", s.Why)
 	}
 	r.last = s
 }
@@ -166,14 +166,14 @@ func (r *run) apply(ctx context.Context, v View, s Step) {
 	}
 	log := r.cfg.Logger.With("step", string(s.Do), "node", s.NodeID, "raft", s.ID, "why", s.Why)
 	if err == nil {
-		log.InfoContext(ctx, "managers changed")
+		log.InfoContext(ctx, "changed the Raft membership")
 		if (s.Do == Promote || s.Do == Demote) && v.even() {
 			r.awaitReplication(ctx)
 		}
 		return
 	}
 	if ctx.Err() == nil {
-		log.WarnContext(ctx, "managers not changed", "err", err)
+		log.WarnContext(ctx, "could not change the Raft membership", "err", err)
 	}
 	if errors.Is(err, errGone) {
 		r.missed[s.ID] = time.Now() // the next step may concern another manager

@@ -65,14 +65,14 @@ func (v View) give() Step {
 	}
 	s := to[i]
 	if v.even() {
-		return Step{Promote, s.ID, s.NodeID, "the node has the log"}
+		return Step{Promote, s.ID, s.NodeID, "the node has caught up with the Raft log"}
 	}
 	if way := v.makeWay(); way.Do != Rest {
 		return way
 	}
 	// A manager that does not count yet is first shown as the spare.
 	if v.counts(s) && v.quorum(func(o replica.Server) bool { return o.Voter || o.ID == s.ID }) {
-		return Step{Promote, s.ID, s.NodeID, "the node has the log"}
+		return Step{Promote, s.ID, s.NodeID, "the node has caught up with the Raft log"}
 	}
 	return Step{}
 }
@@ -82,7 +82,7 @@ func (v View) give() Step {
 func (v View) makeWay() Step {
 	for _, s := range v.sorted() {
 		if s.Voter && v.away(s) && v.quorum(func(o replica.Server) bool { return o.Voter && o.ID != s.ID }) {
-			return Step{Demote, s.ID, s.NodeID, "the node does not answer, and another can vote"}
+			return Step{Demote, s.ID, s.NodeID, "the node does not respond, and another manager can vote in its place"}
 		}
 	}
 	return Step{}
@@ -97,7 +97,7 @@ func (v View) round() Step {
 	to := v.electorate()
 	for _, s := range to {
 		if !s.Voter {
-			return Step{Promote, s.ID, s.NodeID, "the node counts when it is back"}
+			return Step{Promote, s.ID, s.NodeID, "the node will count towards the quorum when it is back"}
 		}
 	}
 	return v.surplus(to)
@@ -113,7 +113,7 @@ func (v View) surplus(to []replica.Server) Step {
 		case v.leaving(s) != "":
 			return Step{}
 		case !slices.ContainsFunc(to, func(o replica.Server) bool { return o.ID == s.ID }):
-			over = Step{Demote, s.ID, s.NodeID, "an odd number of managers is to vote"}
+			over = Step{Demote, s.ID, s.NodeID, "the number of voters must be odd"}
 		}
 	}
 	return over

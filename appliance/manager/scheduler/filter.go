@@ -136,7 +136,7 @@ func (f filter) explain(n int) string {
 	case noPlugin:
 		return "missing plugin on " + nodes
 	case olderFormat:
-		return "Skep is too old on " + nodes + ", see skep swarm level"
+		return "Skep is too old on " + nodes + ", see 'skep swarm level'"
 	case noConstraint:
 		return "scheduling constraints not satisfied on " + nodes
 	case noPlatform:

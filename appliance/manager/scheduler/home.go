@@ -94,9 +94,9 @@ func (m *mirror) awaited(t *object.Task, d *demand, home *candidateNode, now tim
 		switch {
 		case !holds(o):
 		case !wanted(o):
-			return passing("it has no room until a task has stopped")
+			return passing("it has insufficient resources until a task has stopped")
 		case o.ServiceID == t.ServiceID && o.Slot == t.Slot:
-			why = lasting("it has no room for the old and the new task at once, use --update-order stop-first")
+			why = lasting("it has insufficient resources for the old and the new task at once, use --update-order stop-first")
 		}
 	}
 	return why

@@ -41,10 +41,10 @@ func TestPlan_ATaskStaysWithItsVolume(t *testing.T) {
 		{name: "restarting", home: []change{restarts, state("down"), availability("drain")}, want: waits + "it is in maintenance"},
 		{name: "disconnected", home: []change{state("disconnected")}, want: waits + "it is not connected"},
 		{name: "paused", home: []change{availability("pause")}, want: waits + "it is paused"},
-		{name: "the earlier task is stopping", old: "running", want: waits + "it has no room until a task has stopped"},
+		{name: "the earlier task is stopping", old: "running", want: waits + "it has insufficient resources until a task has stopped"},
 		{
 			name: "the earlier task runs on", desired: "running", old: "running",
-			want: waits + "it has no room for the old and the new task at once, use --update-order stop-first",
+			want: waits + "it has insufficient resources for the old and the new task at once, use --update-order stop-first",
 		},
 		{name: "late after a power cut", home: []change{late(time.Minute)}, want: waits + string(object.NodeLate)},
 		{name: "too late", home: []change{late(time.Hour)}, want: "web-1 n1"},

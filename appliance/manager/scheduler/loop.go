@@ -6,10 +6,10 @@
 //
 // A task whose slot has data in a local volume or a directory goes to the node with that data, and
 // waits for it if it is expected to be fit again. Services of one task that share such data go to one
-// node. A task with volumes of the swarm goes only to their home, in a
-// transaction that depends on their records. Its first assignment gives them that home.
+// node. A task with swarm volumes goes only to their home node, in a
+// transaction that depends on their records. Its first assignment sets that home node.
 //
-// No node is given more than it has, or a task that it is not fit for. The scheduler does
+// A node's resources are never overbooked, and it gets no task that it is not fit for. The scheduler does
 // not move running tasks, though a [Survey] says which should move. It counts failures in memory only.
 // A new leader waits up to 3 s for the nodes to connect before it places tasks.
 //
@@ -19,7 +19,7 @@
 // together: nodes are filtered once and kept in a heap, or a tree of heaps with placement
 // preferences. A few tasks of a service are placed on the idlest nodes without a full
 // search. Groups that found no node are tried again only when a node that changed, or has
-// more room, fits them. Their reason is renewed every 5 s at most.
+// more free resources, fits them. Their reason is renewed every 5 s at most.
 package scheduler
 
 import (

@@ -119,7 +119,7 @@ func TestPlan_Filters(t *testing.T) {
 			want: "web-1: no suitable node (2 nodes not available for new tasks)",
 		},
 		{
-			name: "older format", want: "web-1: no suitable node (Skep is too old on 1 node, see skep swarm level)",
+			name: "older format", want: "web-1: no suitable node (Skep is too old on 1 node, see 'skep swarm level')",
 			nodes: []*object.Node{node("n1", func(n *object.Node) { n.Description.Engine.Labels = map[string]string{labelspec.Format: "1"} })},
 		},
 		{name: "fits", spec: reserve(swarm.Resources{NanoCPUs: 4e9}), nodes: []*object.Node{node("n1")}, want: "web-1 n1"},

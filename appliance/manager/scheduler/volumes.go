@@ -152,7 +152,7 @@ func (s *Scheduler) nodeFor(t *object.Task, d *demand, group []*object.Volume, n
 		n, why = s.firstHome(t, d, group, now)
 		if n != nil && volumes.FailedDisk(n.node) != "" {
 			// The task's local data or its partner is there, so it waits for that node.
-			why = lasting("its volumes cannot be made on " + volumes.NodeName(snap, n.node.ID) + ", where a disk has failed")
+			why = lasting("its volumes cannot be created on " + volumes.NodeName(snap, n.node.ID) + ", where a disk has failed")
 		}
 		return n, why
 	}

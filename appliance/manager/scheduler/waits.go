@@ -14,11 +14,11 @@ import (
 )
 
 func noRecord(name string) wait {
-	return lasting(fmt.Sprintf("the swarm has no volume %s: docker volume create -d %s %[1]s", name, object.VolumeDriver))
+	return lasting(fmt.Sprintf("the swarm has no volume %s: create it with 'docker volume create -d %s %[1]s'", name, object.VolumeDriver))
 }
 
 func unfilled(name string) wait {
-	return passing(fmt.Sprintf("volume %s waits for the files of its folder: if no skep stack deploy is copying them, run it again", name))
+	return passing(fmt.Sprintf("volume %s waits for the files of its directory: if 'skep stack deploy' is not uploading them now, run it again", name))
 }
 
 func moving(s *store.Snapshot, v *object.Volume) wait {
@@ -29,7 +29,7 @@ func moving(s *store.Snapshot, v *object.Volume) wait {
 }
 
 func apart(s *store.Snapshot, a, b *object.Volume) wait {
-	return lasting(fmt.Sprintf("volume %s is on %s and volume %s is on %s: skep volume move %[3]s %[2]s",
+	return lasting(fmt.Sprintf("volume %s is on %s and volume %s is on %s, but the task needs both on one node: run 'skep volume move %[3]s %[2]s'",
 		a.Name, volumes.NodeName(s, a.Home), b.Name, volumes.NodeName(s, b.Home)))
 }
 
@@ -40,11 +40,11 @@ func unmountable(s *store.Snapshot, v *object.Volume) wait {
 	case v.Removing:
 		return passing(fmt.Sprintf("volume %s is being removed", v.Name))
 	case v.Rival != "":
-		return lasting(fmt.Sprintf("volume %s is on both %s and %s: skep volume promote %[1]s --node NODE chooses one", v.Name, home, volumes.NodeName(s, v.Rival)))
+		return lasting(fmt.Sprintf("volume %s is on both %s and %s: choose one with 'skep volume promote %[1]s --node NODE'", v.Name, home, volumes.NodeName(s, v.Rival)))
 	case v.Move != nil:
 		return moving(s, v)
 	case v.Error != "" && volumes.Unused(v):
-		return lasting(fmt.Sprintf("volume %s is not started empty: %s", v.Name, v.Error))
+		return lasting(fmt.Sprintf("volume %s has no data yet, and will not be started empty: %s", v.Name, v.Error))
 	case v.Error != "":
 		return lasting(fmt.Sprintf("volume %s cannot be used on %s: %s", v.Name, home, v.Error))
 	case !volumes.Up(s, v.Home):
@@ -88,10 +88,10 @@ func (m *mirror) unfitHome(t *object.Task, d *demand, v *object.Volume) wait {
 		f = d.check(n)
 	}
 	where := fmt.Sprintf("volume %s is on %s", v.Name, volumes.NodeName(m.snap, v.Home))
-	advice := ": skep volume move " + v.Name + " NODE"
+	advice := ": run 'skep volume move " + v.Name + " NODE'"
 	switch {
 	case t.NodeID != "" && t.NodeID != v.Home:
-		return lasting(where + ", and this task is for " + volumes.NodeName(m.snap, t.NodeID))
+		return lasting(where + ", but this task must run on " + volumes.NodeName(m.snap, t.NodeID))
 	case f != fit && v.Move != nil:
 		return moving(m.snap, v)
 	case f == notReady:
@@ -101,7 +101,7 @@ func (m *mirror) unfitHome(t *object.Task, d *demand, v *object.Volume) wait {
 	case f == noPlatform:
 		return lasting(where + ", which cannot run the image" + advice)
 	case f == noResources:
-		return lasting(where + ", which has no room for the task's reservations")
+		return lasting(where + ", which has insufficient resources for the task's reservations")
 	case f != fit:
 		return lasting(where + ": " + f.explain(1))
 	case m.overlaps(t, v):

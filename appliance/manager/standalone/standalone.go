@@ -121,7 +121,7 @@ func (g *Attachments) create(ctx context.Context, node string, r *wire.Attachmen
 		}
 		return nil
 	}
-	return errkind.Errorf(errdefs.ErrUnavailable, "the attachment conflicts with other changes; try again")
+	return errkind.Errorf(errdefs.ErrUnavailable, "the network attachment conflicts with concurrent changes; try again")
 }
 
 func count(snap *store.Snapshot, node string) (n int) {
@@ -213,5 +213,5 @@ func (g *Attachments) release(ctx context.Context, node string, ids []string) er
 		}
 		return nil
 	}
-	return errkind.Errorf(errdefs.ErrUnavailable, "the attachments conflict with other changes; try again")
+	return errkind.Errorf(errdefs.ErrUnavailable, "the network attachments conflict with concurrent changes; try again")
 }

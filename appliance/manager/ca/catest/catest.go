@@ -3,7 +3,7 @@
 // for, by the one profile that is named for the role or, for anything else, as
 // CFSSL's default profile would.
 //
-// It keeps no account of what it signed and has no policy of its own.
+// It keeps no record of what it signed and has no policy of its own.
 package catest
 
 import (

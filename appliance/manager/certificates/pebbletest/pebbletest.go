@@ -1,4 +1,4 @@
-// Package pebbletest runs Pebble, the test authority of Let's Encrypt, and its DNS server for a test.
+// Package pebbletest runs Pebble, the test CA of Let's Encrypt, and its DNS server for a test.
 //
 // Both listen on fixed ports of one address, so they belong in a network namespace that the test has
 // made. Pebble resolves names only with that DNS server, which has no record until the test sets one.
