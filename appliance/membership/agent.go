@@ -158,7 +158,7 @@ func (s *clusterSession) saveSwarm(received wire.Swarm) error {
 		}
 		if len(received.Roots) > 0 {
 			if _, err := pki.ParseChain(received.Roots); err != nil {
-				return fmt.Errorf("roots from the manager: %w", err)
+				return fmt.Errorf("root CA certificates from the manager: %w", err)
 			}
 			st.Roots = received.Roots
 		}
@@ -186,7 +186,7 @@ func (s *clusterSession) serveStream(ctx context.Context, stream string) {
 		err = s.parts.Serve(ctx, conn)
 	}
 	if err != nil && ctx.Err() == nil {
-		s.cfg.Logger.DebugContext(ctx, "could not serve a manager", "stream", stream, "err", err)
+		s.cfg.Logger.DebugContext(ctx, "could not handle a manager's request", "stream", stream, "err", err)
 	}
 }
 

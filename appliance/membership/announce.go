@@ -36,7 +36,7 @@ func (v *survey) followAnnouncements(ctx context.Context) {
 			err = v.tryManager(ctx, addr.String())
 		}
 		if err != nil {
-			v.logger.DebugContext(ctx, "could not follow a manager's announcement", "err", err)
+			v.logger.DebugContext(ctx, "could not connect to a manager that announced its address", "err", err)
 		}
 	}
 }

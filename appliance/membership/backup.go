@@ -44,7 +44,7 @@ func (m *Membership) Restore(ctx context.Context, file io.Reader, o backup.Resto
 	}
 	b, err := managerrole.ReadBackup(file, o.Key)
 	if errors.Is(err, seal.ErrDamaged) {
-		err = errors.New("the backup is damaged or incomplete: take another copy of it")
+		err = errors.New("the backup is damaged or incomplete: use another copy of it")
 	}
 	if err != nil {
 		return backup.Summary{}, errkind.Errorf(errdefs.ErrInvalidArgument, "%w", err)
@@ -96,7 +96,7 @@ func (m *Membership) prepareRestore(ctx context.Context, b *managerrole.Backup, 
 	as := address.Requested{Listen: o.ListenAddr, Advertise: o.AdvertiseAddr, DataPath: o.DataPathAddr}
 	if o.Rehearse {
 		if as != (address.Requested{}) {
-			return nil, errkind.Errorf(errdefs.ErrInvalidArgument, "a rehearsal takes no addresses: it listens only on this machine")
+			return nil, errkind.Errorf(errdefs.ErrInvalidArgument, "a restore test (--rehearse) accepts no address options: it listens only on this machine")
 		}
 		as = address.Requested{Listen: managerrole.RehearsalAddress, Advertise: managerrole.RehearsalAddress, DataPath: managerrole.RehearsalAddress}
 	}

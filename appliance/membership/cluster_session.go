@@ -20,7 +20,7 @@ var (
 	errLeft = errors.New("left the swarm")
 	// errForced ends a cluster session because the swarm is to be founded anew from what
 	// this node has of it.
-	errForced = errors.New("the swarm is recovered by force")
+	errForced = errors.New("the swarm is being recovered with --force-new-cluster")
 	// errRemoved ends a cluster session because the node was removed from its swarm.
 	errRemoved = errors.New("removed from the swarm")
 )
@@ -129,7 +129,7 @@ func (m *Membership) participateOnce(ctx context.Context, pending *call) error {
 		return errLeft
 	case errors.Is(err, errForced):
 		if s.left = m.replicas.Recover(ctx, forcedAddresses(err)); s.left != nil {
-			m.cfg.Logger.ErrorContext(ctx, "could not recover the swarm by force", "err", s.left)
+			m.cfg.Logger.ErrorContext(ctx, "could not recover the swarm with --force-new-cluster", "err", s.left)
 		}
 		return errForced
 	}

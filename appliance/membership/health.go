@@ -18,7 +18,7 @@ func (m *Membership) Healthy(ctx context.Context) error {
 	s := m.session.Load()
 	switch {
 	case s == nil && m.isMember():
-		return errors.New("the node is not back in its swarm yet")
+		return errors.New("the node has not reconnected to its swarm yet")
 	case s == nil:
 		return nil
 	}
@@ -30,12 +30,12 @@ func (m *Membership) Healthy(ctx context.Context) error {
 		defer cancel()
 		_, err := m.Store(limited)
 		if err == nil && s.agent.Sessions() == 0 {
-			return errors.New("the manager takes no tasks yet")
+			return errors.New("the manager is not ready to run tasks yet")
 		}
 		return err
 	}
 	if !s.isAccepted() {
-		return errors.New("no manager has taken the node up since it started")
+		return errors.New("no manager has accepted the node's connection since the node started")
 	}
 	return nil
 }

@@ -28,7 +28,7 @@ func (m *Membership) Init(ctx context.Context, req swarm.InitRequest) (string, e
 		return s.node, m.force(ctx, s, addressesOf(req))
 	}
 	if req.ForceNewCluster && m.isMember() {
-		return "", errkind.Errorf(errdefs.ErrUnavailable, "This node is starting: its swarm is not open yet. Try again in a moment.")
+		return "", errkind.Errorf(errdefs.ErrUnavailable, "This node is starting: it has not loaded its swarm state yet. Try again in a moment.")
 	}
 	if err := m.checkFree(); err != nil {
 		return "", err
@@ -122,13 +122,13 @@ func (m *Membership) joinProgress() string {
 	case err != nil:
 		return " Last error: " + err.Error()
 	case h == nil:
-		return " The node was let in, and no manager has taken it up yet."
+		return " The node was admitted, but no manager has accepted its connection yet."
 	case h.Member.Leader() == "":
-		return " The node was let in, and hears of no manager that leads."
+		return " The node was admitted, but has not heard from a leader."
 	case !h.IsReady():
-		return " The node was let in, and does not have the state of the swarm yet."
+		return " The node was admitted, but has not received the swarm's state yet."
 	default:
-		return " The node has the state of the swarm, and does not vote yet: the other managers do not count on it."
+		return " The node has the swarm's state, but is not a Raft voter yet, so it does not count towards the quorum."
 	}
 }
 
@@ -136,7 +136,7 @@ func (m *Membership) joinProgress() string {
 // manager alone.
 func (m *Membership) force(ctx context.Context, s *clusterSession, as address.Requested) error {
 	if !s.credentials.isManager() {
-		return errkind.Errorf(errdefs.ErrUnavailable, "This node is not a swarm manager. A swarm can be recovered only from what a manager has of it.")
+		return errkind.Errorf(errdefs.ErrUnavailable, "This node is not a swarm manager. A swarm can be recovered only from a manager's Raft data.")
 	}
 	at, err := m.chooser().Choose(as)
 	if err != nil {

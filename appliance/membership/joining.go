@@ -159,7 +159,7 @@ func (e *entrance) joinOnce(ctx context.Context, j *joining) error {
 			return err
 		}
 		if dial, ok := errors.AsType[*net.OpError](err); ok && dial.Op == "dial" && dial.Timeout() {
-			err = fmt.Errorf("%w: that manager is off, or a firewall does not let this machine through to its port", err)
+			err = fmt.Errorf("%w: that manager is down, or a firewall blocks this machine's connections to its port", err)
 		}
 		errs = append(errs, fmt.Errorf("%s: %w", to, err))
 	}
@@ -214,7 +214,7 @@ func checkIssued(id identity.State) error {
 	case err != nil:
 		return fmt.Errorf("issued certificate: %w", err)
 	case n.ID != id.NodeID || n.Cluster != id.ClusterID:
-		return fmt.Errorf("issued certificate is of node %s in %s, not of %s in %s", n.ID, n.Cluster, id.NodeID, id.ClusterID)
+		return fmt.Errorf("issued certificate is for node %s in swarm %s, not for node %s in swarm %s", n.ID, n.Cluster, id.NodeID, id.ClusterID)
 	case cert.Leaf == nil:
 		return errors.New("issued certificate cannot be read")
 	}

@@ -60,7 +60,7 @@ func TestReplica_ThatLostItsDiskComesBackAsAnother(t *testing.T) {
 		}
 		alone.start()
 		w.until("it says so", func() bool {
-			return strings.Contains(alone.Info(t.Context()).Error, "the swarm's state is gone from "+dir)
+			return strings.Contains(alone.Info(t.Context()).Error, "the swarm's state is missing from "+dir)
 		})
 		if err := alone.Leave(t.Context(), true); err != nil {
 			t.Fatal(err)

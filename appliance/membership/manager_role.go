@@ -44,7 +44,7 @@ func (s *clusterSession) runManagerRole(ctx context.Context) error {
 			s.cfg.Logger.ErrorContext(ctx, "no longer a manager", "err", err)
 			<-ctx.Done()
 		case s.isLost(err):
-			s.cfg.Logger.WarnContext(ctx, "replacing a damaged replica", "err", err)
+			s.cfg.Logger.WarnContext(ctx, "replacing damaged Raft data", "err", err)
 			if err = s.replicas.SetAside(); err != nil {
 				return err
 			}
@@ -52,7 +52,7 @@ func (s *clusterSession) runManagerRole(ctx context.Context) error {
 		case errors.Is(err, replica.ErrRemoved):
 			// The swarm goes on without this replica. If the node is to be a
 			// manager all the same, it comes back as another one.
-			s.cfg.Logger.WarnContext(ctx, "this replica is no longer part of the swarm", "err", err)
+			s.cfg.Logger.WarnContext(ctx, "this manager's Raft replica is no longer part of the swarm", "err", err)
 			if err = s.replicas.Drop(); err != nil {
 				return err
 			}
@@ -89,8 +89,8 @@ func WayOut(err error, dir string) error {
 	if !errors.Is(err, replica.ErrDamaged) {
 		return err
 	}
-	return fmt.Errorf("%w\nThis manager's Raft data is in %s. Start the other managers: it then gets the state from them. "+
-		"If there are none, put the directory back from a backup, or go on with what can be read: docker swarm init --force-new-cluster", err, dir)
+	return fmt.Errorf("%w\nThis manager's Raft data is in %s. Start the other managers, so that this one can get the state from them. "+
+		"If there are none, restore the directory from a backup, or continue with the data that is still readable: docker swarm init --force-new-cluster", err, dir)
 }
 
 // runWorker runs what a worker has beside the agent, until the certificate changes.
@@ -168,7 +168,7 @@ func (s *clusterSession) pausedByFullDisk(err error) error {
 	before, _ := s.unfit.get()
 	switch {
 	case managerrole.IsDiskFull(err):
-		return &unfitError{fmt.Errorf("the disk of this manager is full: it takes part again when there is room in %s (%w)", s.cfg.Dir, err)}
+		return &unfitError{fmt.Errorf("the disk of this manager is full: it rejoins the other managers when there is free disk space in %s (%w)", s.cfg.Dir, err)}
 	case managerrole.IsDiskFull(before) && errors.Is(err, raftlog.ErrInUse):
 		// The replica did not close, so only another process can open it.
 		s.cfg.Fatal(errors.Join(before, err))

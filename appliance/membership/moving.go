@@ -14,8 +14,8 @@ import (
 	"skep/store/pace"
 )
 
-// errMoved ends a cluster session because the node has another address. The next one begins at once.
-var errMoved = errors.New("the node has another address")
+// errMoved ends a cluster session because the node's address has changed. The next one begins at once.
+var errMoved = errors.New("the node's address has changed")
 
 // addressLook is how often a node compares its address with the one that it advertises.
 const addressLook = 5 * time.Second
@@ -45,7 +45,7 @@ func (ad *addressing) followAddress(ctx context.Context) error {
 		if err != nil || now.Advertise == first.Advertise && now.DataPath == first.DataPath {
 			continue
 		}
-		ad.logger.InfoContext(ctx, "following a new address", "addr", now.Advertise, "data_path", now.DataPath)
+		ad.logger.InfoContext(ctx, "switching to the node's new address", "addr", now.Advertise, "data_path", now.DataPath)
 		if ad.keepAddress(ctx, now.Advertise) {
 			return errMoved
 		}
@@ -66,7 +66,7 @@ func (ad *addressing) keepCards(ctx context.Context, at address.Set) {
 	}
 	ad.cards.set(now)
 	if err := now.Save(ad.cardsPath); err != nil {
-		ad.logger.WarnContext(ctx, "could not record the node's network card", "err", err)
+		ad.logger.WarnContext(ctx, "could not record the node's network interface", "err", err)
 	}
 }
 
@@ -80,7 +80,7 @@ func (ad *addressing) keepAddress(ctx context.Context, addr netip.AddrPort) bool
 		return nil
 	})
 	if err != nil {
-		ad.logger.WarnContext(ctx, "could not keep the new address", "err", err)
+		ad.logger.WarnContext(ctx, "could not save the new address", "err", err)
 	}
 	return err == nil
 }

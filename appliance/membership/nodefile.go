@@ -43,8 +43,8 @@ func (ad *addressing) OwnAddress(ctx context.Context) error {
 	at, err := ad.chooser().Current(ctx, st)
 	links, _ := ad.links() // then the call above has failed
 	if err == nil && !hasAddress(links, at.Advertise.Addr()) {
-		err = fmt.Errorf("other nodes would look for this one at %s, which the machine does not have; want one of its addresses or cards as swarm.advertise, "+
-			"or, for an address that is translated on its way, skep swarm readdress", at.Advertise.Addr())
+		err = fmt.Errorf("this node would advertise %s, but the machine does not have that address; set swarm.advertise to one of its addresses or network interfaces, "+
+			"or, for an address behind NAT, use 'skep swarm readdress'", at.Advertise.Addr())
 	}
 	return err
 }
@@ -57,9 +57,9 @@ func (e *entrance) callOfFile(ctx context.Context) *call {
 		e.refused.Store(nil)
 		return c
 	}
-	why := "the node file's swarm.init is not carried out: " + err.Error() + "; set swarm.advertise with skep node-file edit"
+	why := "cannot apply swarm.init from the node file: " + err.Error() + "; set swarm.advertise with 'skep node-file edit'"
 	if before := e.refused.Swap(&why); before == nil || *before != why {
-		e.cfg.Logger.ErrorContext(ctx, "could not found the swarm of the node file", "err", err)
+		e.cfg.Logger.ErrorContext(ctx, "could not create the swarm that the node file configures", "err", err)
 	}
 	return nil
 }

@@ -76,7 +76,7 @@ func (m *Membership) Readdress(ctx context.Context, advertise string, managers [
 		err := s.survey.tryManager(bounded, address.WithPort(addr))
 		cancel()
 		if err != nil {
-			return errkind.Errorf(errdefs.ErrUnavailable, "no manager of this swarm answers at %s: %v", addr, err)
+			return errkind.Errorf(errdefs.ErrUnavailable, "no manager of this swarm responds at %s: %v", addr, err)
 		}
 	}
 	return nil
@@ -86,7 +86,7 @@ func (m *Membership) Readdress(ctx context.Context, advertise string, managers [
 // addresses of the control port and the data path follow if they were the advertised one.
 func (ad *addressing) advertiseAs(ctx context.Context, text string) error {
 	if ad.file.Advertise != "" {
-		return errkind.Errorf(errdefs.ErrInvalidArgument, "the node file sets this node's address: change swarm.advertise with skep node-file edit")
+		return errkind.Errorf(errdefs.ErrInvalidArgument, "the node file sets this node's address: change swarm.advertise with 'skep node-file edit'")
 	}
 	old, err := ad.current(ctx)
 	if err != nil {

@@ -141,7 +141,7 @@ func (c *credentials) awaitRenewal(ctx context.Context, leaf *x509.Certificate, 
 // If the certificate is not valid by that clock, it first lets another manager lead, once.
 func (c *credentials) checkOwnClock(ctx context.Context) error {
 	if !slices.ContainsFunc(c.current().Roots, func(r *x509.Certificate) bool { return pki.Current(r, time.Now()) }) {
-		return errors.New("the swarm's root certificate is not valid by this machine's clock")
+		return errors.New("the swarm's root certificate is not valid according to this machine's clock")
 	}
 	if !c.expired() {
 		c.yielded.Store(false)
@@ -149,7 +149,7 @@ func (c *credentials) checkOwnClock(ctx context.Context) error {
 	}
 	h := c.leading()
 	if h != nil && h.Member.Stats().Voters > 1 && !c.yielded.Swap(true) && h.Member.Transfer(ctx, "") == nil {
-		return errors.New("handed over the leadership: the certificate is not valid by this machine's clock")
+		return errors.New("transferred the leadership: the certificate is not valid according to this machine's clock")
 	}
 	return nil
 }
@@ -251,7 +251,7 @@ func (c *credentials) reenrol(ctx context.Context, csr []byte) (certificate, roo
 	})
 	if errdefs.IsPermissionDenied(err) {
 		c.refusal.set(fmt.Errorf("the swarm has a leader, but no longer accepts this node's certificate, as after a restore from an old VM snapshot or disk image. "+
-			"Run 'skep --context NAME -H HOST swarm leave --force' with that machine as HOST, which keeps volumes, remove node %s on a manager, and join again (%w)", st.NodeID, err))
+			"Run 'skep --context NAME -H HOST swarm leave --force' with that machine as HOST (volumes are kept), then remove node %s on a manager, and join again (%w)", st.NodeID, err))
 	}
 	if err != nil {
 		return nil, nil, err

@@ -25,7 +25,7 @@ func (s *clusterSession) listen(ctx context.Context) (net.Listener, error) {
 	if id == "" {
 		id = ident.NewID()
 		if err = os.MkdirAll(s.replicas.ReplicaDir(id), 0o700); err != nil {
-			return nil, fmt.Errorf("make replica: %w", err)
+			return nil, fmt.Errorf("create Raft replica: %w", err)
 		}
 	}
 	if st.Advertise != a.Advertise.String() || st.RaftID != id {

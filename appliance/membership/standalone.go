@@ -40,7 +40,7 @@ func callLeader[Req, Resp any](ctx context.Context, m *Membership, path string, 
 	switch {
 	case s != nil:
 	case m.isMember():
-		return nil, errkind.Errorf(errdefs.ErrUnavailable, "the node is not back in its swarm yet")
+		return nil, errkind.Errorf(errdefs.ErrUnavailable, "the node has not reconnected to its swarm yet")
 	default:
 		return nil, errkind.Errorf(errdefs.ErrNotFound, "This node is not part of a swarm")
 	}
@@ -56,7 +56,7 @@ func callLeader[Req, Resp any](ctx context.Context, m *Membership, path string, 
 		return reply, err
 	})
 	if err != nil {
-		return nil, errkind.Errorf(errdefs.ErrUnavailable, "no manager of the swarm answers: %v", err)
+		return nil, errkind.Errorf(errdefs.ErrUnavailable, "no manager of the swarm responds: %v", err)
 	}
 	return reply, refusal
 }

@@ -59,7 +59,7 @@ func (a addressAPI) add(w http.ResponseWriter, r *http.Request) error {
 // examine returns a new address with its candidates, and warnings about it.
 func (a addressAPI) examine(ctx context.Context, addr netip.Addr, expressions []string) (*object.Address, []string, error) {
 	if len(expressions) > maxConstraints {
-		return nil, nil, invalid("an address may have at most %d constraints", maxConstraints)
+		return nil, nil, invalid("a floating IP may have at most %d constraints", maxConstraints)
 	}
 	constraints, err := object.ParseConstraints(expressions)
 	if err != nil {
@@ -79,7 +79,7 @@ func (a addressAPI) examine(ctx context.Context, addr netip.Addr, expressions []
 	}
 	eligible := holders.Eligible(s, o)
 	if len(eligible) == 0 {
-		return nil, nil, invalid("no node in the subnet of %s meets the constraints %s: docker node inspect shows a node's labels", addr, strings.Join(expressions, ", "))
+		return nil, nil, invalid("no node in the subnet of %s meets the constraints %s: run 'docker node inspect' to see a node's labels", addr, strings.Join(expressions, ", "))
 	}
 	return o, warnings(all, eligible), a.probe(ctx, addr, eligible[0])
 }
@@ -104,7 +104,7 @@ func (a addressAPI) surveyAll(ctx context.Context, s *store.Snapshot, addr netip
 		if v := &all[i]; v.missing == "" {
 			g.Go(func() (err error) {
 				if v.survey, err = a.nodes.ask(ctx, v.node.ID, question{Address: addr}); err != nil {
-					v.missing = "does not answer"
+					v.missing = "does not respond"
 				}
 				return nil
 			})
@@ -123,7 +123,7 @@ func (a addressAPI) probe(ctx context.Context, addr netip.Addr, n *object.Node) 
 	case err != nil:
 		return errkind.Errorf(errdefs.ErrUnavailable, "node %s cannot find out whether %s is in use: %v", holders.Name(n), addr, err)
 	case s.Taken != "":
-		return conflict("%s is in use: the machine with the MAC address %s answers for it. Choose one that no machine has, outside the range of the DHCP server", addr, s.Taken)
+		return conflict("%s is in use: the machine with the MAC address %s responds to it. Choose an unused address outside the range of the DHCP server", addr, s.Taken)
 	}
 	return nil
 }

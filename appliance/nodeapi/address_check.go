@@ -33,14 +33,14 @@ func conflict(format string, args ...any) error {
 // parse returns an address in its canonical form.
 func parse(text string) (netip.Addr, error) {
 	if p, err := netip.ParsePrefix(text); err == nil {
-		return netip.Addr{}, invalid("%s is a prefix: want one address without a length, such as %s", text, p.Addr())
+		return netip.Addr{}, invalid("%s is a subnet: expected a single address without a prefix length, such as %s", text, p.Addr())
 	}
 	a, err := netip.ParseAddr(text)
 	switch {
 	case err != nil:
-		return a, invalid("%.64q is not an IP address: want one such as 192.168.1.50 or fd00::50, without a name or a port", text)
+		return a, invalid("%.64q is not an IP address: expected one such as 192.168.1.50 or fd00::50, without a name or a port", text)
 	case a.Zone() != "" || !a.Unmap().IsGlobalUnicast():
-		return a, invalid("%.64s cannot float: want a unicast address that is neither loopback nor link-local, without a zone", text)
+		return a, invalid("%.64s cannot be a floating IP: expected a unicast address that is neither loopback nor link-local, without a zone", text)
 	}
 	return a.Unmap(), nil
 }
@@ -48,10 +48,10 @@ func parse(text string) (netip.Addr, error) {
 // checkRoom refuses an address that the store alone rules out.
 func checkRoom(s *store.Snapshot, a netip.Addr) error {
 	if _, ok := s.Addresses.Get(a.String()); ok {
-		return conflict("%s is a floating address already: to change its constraints, remove it first", a)
+		return conflict("%s is already a floating IP: to change its constraints, remove it first", a)
 	}
 	if s.Addresses.Len() >= maxAddresses {
-		return conflict("the swarm has %d floating addresses, and that is the limit: remove one first", maxAddresses)
+		return conflict("the swarm has %d floating IPs, which is the limit: remove one first", maxAddresses)
 	}
 	for n := range s.Nodes.All() {
 		own := n.Status.Addr == a.String() || n.DataPath == a.String()
@@ -67,7 +67,7 @@ func checkRoom(s *store.Snapshot, a netip.Addr) error {
 }
 
 func ownAddress(a netip.Addr, n *object.Node) error {
-	return conflict("%s is the own address of node %s: choose one that no machine has", a, holders.Name(n))
+	return conflict("%s is node %s's own address: choose an unused address", a, holders.Name(n))
 }
 
 // surveyed is a node with its survey, or with the reason why there is none.
@@ -85,7 +85,7 @@ func candidatesOf(a netip.Addr, all []surveyed) (ids []string, err error) {
 		}
 		for _, p := range s.Subnets {
 			if what := reserved(a, p); what != "" {
-				return nil, invalid("%s is the %s address of %s: choose the address of a host", a, what, p)
+				return nil, invalid("%s is the %s address of %s: choose a host address", a, what, p)
 			}
 		}
 		if holders.InSubnet(s.Subnets, a) {
@@ -93,7 +93,7 @@ func candidatesOf(a netip.Addr, all []surveyed) (ids []string, err error) {
 		}
 	}
 	if len(ids) == 0 {
-		return nil, invalid("%s is in the subnet of no node's network card: %s", a, alternatives(all))
+		return nil, invalid("%s is not in the subnet of any node's network interface: %s", a, alternatives(all))
 	}
 	slices.Sort(ids)
 	return ids, nil
@@ -125,7 +125,7 @@ func alternatives(all []surveyed) string {
 			parts = append(parts, holders.Name(s.node)+" "+s.missing)
 		}
 	}
-	advice := "no node has an Ethernet card with a subnet"
+	advice := "no node has an Ethernet interface with a subnet"
 	if len(subnets) > 0 {
 		advice = "choose one in " + strings.Join(subnets, " or ")
 	}
@@ -135,7 +135,7 @@ func alternatives(all []surveyed) string {
 // warnings says what would not work after a move to one of the eligible nodes.
 func warnings(all []surveyed, eligible []*object.Node) (notes []string) {
 	if len(eligible) == 1 {
-		notes = append(notes, fmt.Sprintf("only %s can hold the address, so it cannot move yet", holders.Name(eligible[0])))
+		notes = append(notes, fmt.Sprintf("only %s can hold the floating IP, so it cannot fail over yet", holders.Name(eligible[0])))
 	}
 	for _, s := range all {
 		if s.NoAPI != "" && s.node.ManagerStatus != nil && slices.Contains(eligible, s.node) && len(notes) < maxListed {

@@ -37,7 +37,7 @@ func TestAdd_RefusesWithTheReason(t *testing.T) {
 		}
 		if err == nil {
 			_, err = candidatesOf(a, []surveyed{
-				{node: node("w1"), survey: survey{Subnets: subnets, Own: text == "fd00::1"}}, {node: node("w2"), missing: "does not answer"},
+				{node: node("w1"), survey: survey{Subnets: subnets, Own: text == "fd00::1"}}, {node: node("w2"), missing: "does not respond"},
 			})
 		}
 		return err
@@ -50,19 +50,19 @@ func TestAdd_RefusesWithTheReason(t *testing.T) {
 		"":                 "is not an IP address",
 		"www.example.com":  "is not an IP address",
 		"10.0.0.50:80":     "is not an IP address",
-		"10.0.0.50/24":     "is a prefix: want one address without a length, such as 10.0.0.50",
-		"127.0.0.2":        "cannot float",
-		"0.0.0.0":          "cannot float",
-		"224.0.0.1":        "cannot float",
-		"fe80::1":          "cannot float",
-		"fd00::51%eth0":    "cannot float",
-		"FD00:0::50":       "fd00::50 is a floating address already",
-		"10.0.0.1":         "own address of node w1",
-		"fd00::1":          "own address of node w1",
+		"10.0.0.50/24":     "is a subnet: expected a single address without a prefix length, such as 10.0.0.50",
+		"127.0.0.2":        "cannot be a floating IP",
+		"0.0.0.0":          "cannot be a floating IP",
+		"224.0.0.1":        "cannot be a floating IP",
+		"fe80::1":          "cannot be a floating IP",
+		"fd00::51%eth0":    "cannot be a floating IP",
+		"FD00:0::50":       "fd00::50 is already a floating IP",
+		"10.0.0.1":         "node w1's own address",
+		"fd00::1":          "node w1's own address",
 		"10.0.0.0":         "network address of 10.0.0.0/23",
 		"fd00::":           "network address of fd00::/64",
 		"10.0.1.255":       "broadcast address of 10.0.0.0/23",
-		"10.0.2.1":         "choose one in 10.0.0.0/23 or fd00::/64; w2 does not answer",
+		"10.0.2.1":         "choose one in 10.0.0.0/23 or fd00::/64; w2 does not respond",
 	} {
 		if got := fmt.Sprint(check(text)); !strings.Contains(got, want) {
 			t.Errorf("%q: %s; want %q", text, got, want)
@@ -80,7 +80,7 @@ func TestCheckRoom_LimitsTheNumber(t *testing.T) {
 			tx.Create(&object.Address{ID: fmt.Sprint("10.0.1.", i)})
 		}
 	})
-	if err := checkRoom(s, netip.MustParseAddr("10.0.0.50")); !strings.Contains(fmt.Sprint(err), "that is the limit") {
+	if err := checkRoom(s, netip.MustParseAddr("10.0.0.50")); !strings.Contains(fmt.Sprint(err), "which is the limit") {
 		t.Error(err)
 	}
 }

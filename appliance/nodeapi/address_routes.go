@@ -86,14 +86,14 @@ func (a addressAPI) confirm(ctx context.Context, holder *object.Node, addr netip
 	shown.Card = v.Card
 	switch {
 	case err != nil:
-		shown.Notes = append(shown.Notes, "its holder cannot be asked")
+		shown.Notes = append(shown.Notes, "the node that holds it does not respond")
 	case v.Trouble != "":
 		shown.Notes = append(shown.Notes, v.Trouble)
 	case v.Card == "":
-		shown.Notes = append(shown.Notes, "its holder has not taken it yet")
+		shown.Notes = append(shown.Notes, "the node that holds it has not added it to a network interface yet")
 	}
 	if v.NoSites != "" {
-		shown.Notes = append(shown.Notes, "on its holder, "+v.NoSites)
+		shown.Notes = append(shown.Notes, "on the node that holds it, "+v.NoSites)
 	}
 	if v.NoAPI != "" && holder.ManagerStatus != nil {
 		shown.Notes = append(shown.Notes, apiNote(holder, v.NoAPI))
@@ -109,7 +109,7 @@ func (a addressAPI) remove(_ http.ResponseWriter, r *http.Request) error {
 	return a.state.Change(r.Context(), func(s *store.Snapshot, tx *store.Tx) error {
 		o, ok := s.Addresses.Get(addr.String())
 		if !ok {
-			return errkind.Errorf(errdefs.ErrNotFound, "floating address %s not found: skep address ls shows them", addr)
+			return errkind.Errorf(errdefs.ErrNotFound, "floating IP %s not found: run 'skep address ls' to list them", addr)
 		}
 		tx.Delete(o)
 		return nil

@@ -1,9 +1,9 @@
 // Package nodeapi has routes of the admin API whose handlers need parts of the node that package admin may not
 // import. It has four independent parts.
 //
-// address*.go serve the routes below /skep/addresses. A floating address is an IP address that one node holds at a
+// address*.go serve the routes below /skep/addresses. A floating IP is an address that one node holds at a
 // time, and that moves when that node fails. These files also have the survey by which managers ask a node about its
-// network cards. Package manager/addresses chooses the node, and net/floating puts the address on its card.
+// network interfaces. Package manager/addresses chooses the node, and net/floating adds the address to its interface.
 //
 // rebalance.go serves the route with which a client spreads a service's tasks evenly over the nodes again.
 //

@@ -70,7 +70,7 @@ func (a Forecasts) ofAll(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	if s.Nodes.Len()*(s.Nodes.Len()+s.Tasks.Len()) > maxForecast {
-		return errkind.Errorf(errdefs.ErrInvalidArgument, "this swarm is too large to try all %d nodes: name one, as in skep status --if-lost NODE", s.Nodes.Len())
+		return errkind.Errorf(errdefs.ErrInvalidArgument, "this swarm is too large to simulate the loss of each of its %d nodes: specify one with 'skep status --if-lost NODE'", s.Nodes.Len())
 	}
 	all, err := a.foresee(r.Context(), s, slices.Collect(s.Nodes.All())...)
 	if err != nil {
@@ -98,7 +98,7 @@ func (a Forecasts) ofOne(w http.ResponseWriter, r *http.Request) error {
 
 func (a Forecasts) foresee(ctx context.Context, s *store.Snapshot, nodes ...*object.Node) ([]api.NodeLoss, error) {
 	if swarmstate.Stale(ctx) {
-		return nil, errkind.Errorf(errdefs.ErrUnavailable, "the swarm has no leader now, so nothing would be replaced: skep status says what to do")
+		return nil, errkind.Errorf(errdefs.ErrUnavailable, "the swarm has no leader now, so no task would be replaced: run 'skep status' to see what to do")
 	}
 	f, unchecked := a.facts(ctx, s)
 	all := []api.NodeLoss{}
@@ -119,10 +119,10 @@ func (a Forecasts) facts(ctx context.Context, s *store.Snapshot) (f forecast.Fac
 	defer cancel()
 	found, err := a.images(ctx, s)
 	if errdefs.IsNotFound(err) {
-		err = errors.New("it runs an earlier version")
+		err = errors.New("it runs an older version of Skep")
 	}
 	if err != nil {
-		unchecked = append(unchecked, "images were not checked, because the leader has not said which nodes have them: "+err.Error())
+		unchecked = append(unchecked, "images were not checked, because the leader has not reported which nodes have them: "+err.Error())
 	}
 	f = forecast.Facts{State: s, Now: time.Now(), Images: found, Unreached: map[string][]string{}, Relayed: map[string][]string{}}
 	reports := a.Reports(ctx)

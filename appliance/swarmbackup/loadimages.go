@@ -40,7 +40,7 @@ func (t Targets) LoadImages(ctx context.Context, data []byte, images []backup.Im
 		case repoErr != nil:
 			err = repoErr
 		case !has:
-			err = errors.New("the backup ended before it was saved")
+			err = errors.New("the backup stopped before this image was saved")
 		default:
 			err = t.loadImage(ctx, repo, s, image, progress)
 		}

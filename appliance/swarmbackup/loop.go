@@ -56,7 +56,7 @@ func (s Saver) Run(ctx context.Context, p store.Proposer) error {
 		snap := p.Snapshot()
 		next, err := t.step(ctx, snap)
 		if err != nil && ctx.Err() == nil && !raced(err) {
-			s.Logger.WarnContext(ctx, "cannot record the backups of the state", "error", err)
+			s.Logger.WarnContext(ctx, "cannot record the status of the swarm state backups", "error", err)
 			_ = loop.Wait(ctx, nil, time.Now().Add(writeAgain))
 			continue
 		}
@@ -101,7 +101,7 @@ func (t term) step(ctx context.Context, snap *store.Snapshot) (next time.Time, e
 	made, err := t.save(ctx, snap, first, now)
 	if made != nil {
 		t.saved[first.ID] = volumes.Homed(snap, first.ID)
-		t.Logger.InfoContext(ctx, "backed up the state", "target", first.ID, "snapshot", made.ID)
+		t.Logger.InfoContext(ctx, "backed up the swarm state", "target", first.ID, "snapshot", made.ID)
 	}
 	return now, t.record(ctx, first, made, err)
 }
@@ -111,7 +111,7 @@ func (t term) step(ctx context.Context, snap *store.Snapshot) (next time.Time, e
 func (t term) save(ctx context.Context, snap *store.Snapshot, b *object.StateBackup, now time.Time) (*object.Backup, error) {
 	secret := volumes.SecretNamed(snap, b.ID)
 	if secret == nil {
-		return nil, fmt.Errorf("there is no secret %s that describes the target", b.ID)
+		return nil, fmt.Errorf("there is no secret %s that describes the backup target", b.ID)
 	}
 	target, err := parse(secret.Spec.Data)
 	if err != nil {
@@ -144,7 +144,7 @@ func (t term) save(ctx context.Context, snap *store.Snapshot, b *object.StateBac
 		err = t.saveImages(ctx, target, images, states)
 	}
 	if err != nil {
-		err = fmt.Errorf("the state is saved, but not all images: %w", err)
+		err = fmt.Errorf("the swarm state was backed up, but some images were not: %w", err)
 	}
 	return made, errors.Join(tidyErr, err)
 }

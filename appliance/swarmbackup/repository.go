@@ -1,7 +1,8 @@
 // Package swarmbackup keeps backups of the swarm's state in backup targets, and fetches them.
 //
-// A snapshot has one file, an ordinary backup whose passphrase is the repository's password. The
-// series of a snapshot is its swarm's ID, so swarms that share a target never remove each other's.
+// A target is a restic repository. Each snapshot contains one file: an ordinary swarm backup, whose passphrase is
+// the repository's password. Snapshots are grouped by swarm ID, so swarms that share a target never remove each
+// other's snapshots.
 // The images that no registry has are in a second repository.
 package swarmbackup
 
@@ -118,11 +119,11 @@ func (Targets) Fetch(ctx context.Context, data []byte, snapshot string) ([]byte,
 func checkChoice(all []backup.Stored, snapshot string) error {
 	switch {
 	case len(all) == 0:
-		return errors.New("the target has no backup of a swarm")
+		return errors.New("the backup target has no backup of a swarm")
 	case !slices.ContainsFunc(all, func(s backup.Stored) bool { return strings.HasPrefix(s.ID, snapshot) }):
-		return fmt.Errorf("the target has no backup %q; it has these:%s", snapshot, offer(all))
+		return fmt.Errorf("the backup target has no backup %q; it has these:%s", snapshot, offer(all))
 	case snapshot == "" && slices.ContainsFunc(all, func(s backup.Stored) bool { return s.Swarm != all[0].Swarm }):
-		return fmt.Errorf("the target has backups of several swarms; choose one with --snapshot:%s", offer(all))
+		return fmt.Errorf("the backup target has backups of several swarms; choose one with --snapshot:%s", offer(all))
 	}
 	return nil
 }

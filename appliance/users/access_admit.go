@@ -26,8 +26,8 @@ const (
 	shortPatience = 2 * time.Second
 )
 
-var errCannotKnow = errors.New("this node is locked or reaches no leader of its swarm, so it cannot know whether you were revoked. " +
-	"Until then it admits only admins. Use another manager, or the node's own socket")
+var errCannotKnow = errors.New("this node is locked or cannot reach the swarm's leader, so it cannot check whether your access was revoked. " +
+	"Until it can, only admins have access. Use another manager, or the node's own socket")
 
 // Admit returns an error if a request on TCP must not pass, because its sender may have been revoked
 // without this node's knowledge. The gate checks the revocations afterwards.

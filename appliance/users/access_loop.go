@@ -126,7 +126,7 @@ func (a *Access) ask(ctx context.Context, m Membership, swarm string) error {
 		err = errdefs.ErrAborted // the node has left that swarm meanwhile
 	}
 	if err != nil {
-		a.cfg.Logger.DebugContext(ctx, "could not ask for the swarm's users", "err", err)
+		a.cfg.Logger.DebugContext(ctx, "could not fetch the swarm's users", "err", err)
 		a.set(func(s *accessState) {
 			if s.failing.IsZero() {
 				s.failing = began

@@ -128,13 +128,13 @@ func withRequest(old *object.Access, secret *object.Secret, req api.AccessReques
 		a.Port = req.Port
 	}
 	if _, err := pki.ParseAuthority(a.ServerCA); err != nil {
-		return nil, errkind.Errorf(errdefs.ErrInvalidArgument, "the authority of the nodes' certificates: %v", err)
+		return nil, errkind.Errorf(errdefs.ErrInvalidArgument, "invalid CA for the nodes' certificates: %v", err)
 	}
 	if port, err := strconv.ParseUint(a.Port, 10, 16); err != nil || port == 0 {
 		return nil, errkind.Errorf(errdefs.ErrInvalidArgument, "invalid port %.20q: want 1 to 65535", a.Port)
 	}
 	if max(len(a.Hosts), len(a.ClientCAs), len(a.Proofs)) > maxAccessList {
-		return nil, errkind.Errorf(errdefs.ErrResourceExhausted, "the swarm keeps at most %d names and authorities for its users", maxAccessList)
+		return nil, errkind.Errorf(errdefs.ErrResourceExhausted, "the swarm stores at most %d host names and CAs for user access", maxAccessList)
 	}
 	// One name that no certificate can have would fail every handshake, on every manager.
 	isInvalid := func(host string) bool {
@@ -142,7 +142,7 @@ func withRequest(old *object.Access, secret *object.Secret, req api.AccessReques
 		return hasBadLength || strings.ContainsFunc(host, func(r rune) bool { return r <= ' ' || r > '~' })
 	}
 	if i := slices.IndexFunc(a.Hosts, isInvalid); i >= 0 {
-		return nil, errkind.Errorf(errdefs.ErrInvalidArgument, "invalid host %.100q: want an address, or a name in ASCII", a.Hosts[i])
+		return nil, errkind.Errorf(errdefs.ErrInvalidArgument, "invalid host %.100q: expected an IP address or an ASCII host name", a.Hosts[i])
 	}
 	return a, nil
 }
@@ -155,7 +155,7 @@ func (a *Access) showAuthority(w http.ResponseWriter, r *http.Request, s Swarm) 
 		lacksProof := file == nil || len(file.Proof) == 0
 		if tx.Base().Cluster().Access != nil && lacksProof {
 			// Only an earlier client asks then. It would give the nodes new certificates, and end every context.
-			return errkind.Errorf(errdefs.ErrFailedPrecondition, "this swarm keeps its users itself, and your skep is too old to add one: update it, or run the command on a manager")
+			return errkind.Errorf(errdefs.ErrFailedPrecondition, "this swarm stores its users in its own state, and your skep client is too old to add one: update it, or run the command on a manager")
 		}
 		secret, err = ensureAuthority(tx)
 		return err

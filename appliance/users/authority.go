@@ -58,7 +58,7 @@ func update(ctx context.Context, s Swarm, plan func(*store.Tx) error) (*store.Sn
 			return p.Snapshot(), err
 		}
 	}
-	return nil, errkind.Errorf(errdefs.ErrUnavailable, "the swarm changes too fast to store its users: try again")
+	return nil, errkind.Errorf(errdefs.ErrUnavailable, "cannot store the swarm's users because of concurrent changes: try again")
 }
 
 // authorityIn returns the secret with the swarm's authority, or nil.
@@ -86,11 +86,11 @@ func ensureAuthority(tx *store.Tx) (*object.Secret, error) {
 		return o, nil
 	}
 	if volumes.SecretNamed(tx.Base(), authoritySecret) != nil {
-		return nil, errkind.Errorf(errdefs.ErrConflict, "Skep needs the name of secret %s, which somebody else has made: remove it", authoritySecret)
+		return nil, errkind.Errorf(errdefs.ErrConflict, "the secret name %s is reserved for Skep, but a secret with that name already exists: remove that secret", authoritySecret)
 	}
 	for n := range tx.Base().Nodes.All() {
 		if n.Spec.Role == swarm.NodeRoleManager && object.FormatOf(&n.Description) < custodyLevel {
-			return nil, errkind.Errorf(errdefs.ErrFailedPrecondition, "manager %s runs an earlier version: update it first", n.Description.Hostname)
+			return nil, errkind.Errorf(errdefs.ErrFailedPrecondition, "manager %s runs an older version of Skep: update it first", n.Description.Hostname)
 		}
 	}
 	root, err := pki.NewAuthority(api.UsersAuthorityName, x509.ExtKeyUsageClientAuth, time.Now())
@@ -115,10 +115,10 @@ func (l *List) issue(w http.ResponseWriter, r *http.Request, s Swarm) error {
 	isValidName := req.User != "" && len(req.User) <= 64
 	isValidRequest := isValidName && req.Expiry > 0
 	if err != nil || !isValidRequest {
-		return errkind.Errorf(errdefs.ErrInvalidArgument, "want a user of at most 64 characters, a role and an expiry")
+		return errkind.Errorf(errdefs.ErrInvalidArgument, "expected a user name of at most 64 characters, a role and an expiry time")
 	}
 	if req.Exec && role != admin.Operator {
-		return errkind.Errorf(errdefs.ErrInvalidArgument, "exec is granted only to an operator")
+		return errkind.Errorf(errdefs.ErrInvalidArgument, "the exec permission can only be granted to a user with the operator role")
 	}
 	var made api.IssuedCertificate
 	_, err = update(r.Context(), s, func(tx *store.Tx) (err error) {

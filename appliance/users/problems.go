@@ -79,14 +79,14 @@ func (a *Access) refusedUsers(state *store.Snapshot, s accessState, admits func(
 	needsFileToUnlock := a.cfg.Encrypted && file != nil
 	switch {
 	case isShared && s.refusal != nil:
-		p = p.WithReason(s.refusal.Error()).WithDetails("Free the port, or give admin.listen another one.").WithHint("skep node-file edit")
+		p = p.WithReason(s.refusal.Error()).WithDetails("Free the port, or set another port in admin.listen.").WithHint("skep node-file edit")
 	case !admits(authority):
-		p = p.WithReason("its node file lacks their authority, or a listener on TCP").WithHint("skep credentials add-nodes")
+		p = p.WithReason("its node file is missing the users' CA or a TCP listener").WithHint("skep credentials add-nodes")
 	case needsFileToUnlock && !slices.Contains(file.ClientCAs, certificateOf(secret)):
-		p = p.WithReason("after a reboot its data partition is locked, and its node file lacks their authority").WithHint("skep credentials add-nodes")
+		p = p.WithReason("after a reboot its data partition is locked, and its node file is missing the users' CA").WithHint("skep credentials add-nodes")
 	case isShared && file != nil && !isKnownToContexts(state, *file):
-		p = p.WithReason("its node file gives it a certificate that they do not trust").
-			WithDetails("Remove admin.tls and the listener on TCP from the file, or give each user a new context.").WithHint("skep node-file edit")
+		p = p.WithReason("its node file configures a server certificate that the users' contexts do not trust").
+			WithDetails("Remove admin.tls and the TCP listener from the node file, or give each user a new context.").WithHint("skep node-file edit")
 	default:
 		return nil
 	}

@@ -71,9 +71,9 @@ func (l *Revocations) revoke(w http.ResponseWriter, r *http.Request, s RevokingS
 	isSelf := caller.Transport == "tcp" && caller.Name == req.User
 	switch {
 	case req.User == "" || len(req.User) > 256:
-		return errkind.Errorf(errdefs.ErrInvalidArgument, "want the name of a user, as skep audit shows it")
+		return errkind.Errorf(errdefs.ErrInvalidArgument, "expected a user name, as shown by 'skep audit'")
 	case isSelf && !req.Force:
-		return errkind.Errorf(errdefs.ErrConflict, "%s is you: use --force, and then make a new certificate with skep credentials", req.User)
+		return errkind.Errorf(errdefs.ErrConflict, "%s is your own user: to revoke it anyway, use --force, and then create a new certificate with 'skep credentials'", req.User)
 	}
 	at := time.Now()
 	if req.Time.After(at) && req.Time.Sub(at) < maxAhead {
@@ -103,7 +103,7 @@ func storeRevoked(ctx context.Context, s Swarm, user string, at time.Time) (*sto
 		c := object.Copy(tx.Base().Cluster())
 		c.Revoked = latest(c.Revoked, map[string]int64{user: nextDate(c, user, at).UnixNano()})
 		if len(c.Revoked) > maxUsers {
-			return errkind.Errorf(errdefs.ErrResourceExhausted, "%d users are revoked, and that is the limit: make new authorities instead", maxUsers)
+			return errkind.Errorf(errdefs.ErrResourceExhausted, "%d users are revoked, which is the limit: replace the users' CAs instead", maxUsers)
 		}
 		tx.Update(c)
 		return tx.Require(tx.Needs())
@@ -119,7 +119,7 @@ func (l *Revocations) spread(ctx context.Context, s RevokingSwarm, state *store.
 	all.SetLimit(parallel)
 	for n := range state.Nodes.All() {
 		all.Go(func() error {
-			err := errors.New("it is down, and learns of it when it is back")
+			err := errors.New("it is down, and will receive the revocation when it is back")
 			switch {
 			case n.ID == s.NodeID():
 				err = l.Add(users)
@@ -154,14 +154,14 @@ func send(ctx context.Context, s RevokingSwarm, node string, users map[string]in
 	transport := &http.Transport{DisableKeepAlives: true, DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) { return s.Connect(ctx, node) }}
 	resp, err := transport.RoundTrip(req)
 	if err != nil {
-		return fmt.Errorf("it does not answer, and learns of it when it reaches a manager: %w", err)
+		return fmt.Errorf("it does not respond, and will receive the revocation when it reaches a manager: %w", err)
 	}
 	defer func() { _ = resp.Body.Close() }()
 	switch resp.StatusCode {
 	case http.StatusOK:
 		return nil
 	case http.StatusNotFound:
-		return errors.New("its version of Skep knows no revocations: update it")
+		return errors.New("its version of Skep does not support revocation: update it")
 	}
-	return fmt.Errorf("it answers %s; see its log", resp.Status)
+	return fmt.Errorf("it responded with %s; see its log", resp.Status)
 }

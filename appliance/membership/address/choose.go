@@ -133,7 +133,7 @@ func (c *Chooser) Current(ctx context.Context, st identity.State) (a Set, err er
 	if card := c.Cards.DataPath; card.isCalled(dataPath) {
 		a.DataPath = card.Successor(card.Addr, links)
 	} else if a.DataPath, err = resolveDataPath(dataPath, a.Advertise.Addr(), links); err != nil {
-		c.Logger.WarnContext(ctx, "no data path address of its own", "err", err)
+		c.Logger.WarnContext(ctx, "cannot resolve the data path address; using the advertise address", "err", err)
 		a.DataPath = a.Advertise.Addr()
 	}
 	return a, nil

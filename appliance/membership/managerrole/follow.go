@@ -82,7 +82,7 @@ func (h *Role) removeReplaced(ctx context.Context) {
 	}
 	for _, c := range h.cfg.Replicas.Aside(h.cfg.Keys.State()) {
 		if err := os.RemoveAll(c.Dir); err != nil {
-			h.cfg.Logger.WarnContext(ctx, "could not remove a replaced replica", "err", err)
+			h.cfg.Logger.WarnContext(ctx, "could not remove Raft data that has been replaced", "err", err)
 		}
 	}
 }

@@ -111,7 +111,7 @@ func addressPools(pools []netip.Prefix, bits uint32) (out []string, err error) {
 	for i, pool := range pools {
 		switch {
 		case !pool.IsValid() || !pool.Addr().Is4():
-			return nil, errkind.Errorf(errdefs.ErrInvalidArgument, "invalid CIDR: %q. Address pools are of IPv4", pool)
+			return nil, errkind.Errorf(errdefs.ErrInvalidArgument, "invalid CIDR: %q. Address pools must be IPv4", pool)
 		case uint32(pool.Bits()) > bits:
 			return nil, errkind.Errorf(errdefs.ErrInvalidArgument, "invalid CIDR: %q. Subnet size is too small for pool: %d", pool, bits)
 		}

@@ -57,7 +57,7 @@ func TestNewSwarm_HasANetworkForItsMesh(t *testing.T) {
 func TestNewCluster_RefusesPoolsThatCannotBe(t *testing.T) {
 	for pool, want := range map[string]string{
 		"10.20.0.0/25": `invalid CIDR: "10.20.0.0/25". Subnet size is too small for pool: 24`,
-		"fd00::/16":    `invalid CIDR: "fd00::/16". Address pools are of IPv4`,
+		"fd00::/16":    `invalid CIDR: "fd00::/16". Address pools must be IPv4`,
 		"10.9.0.0/16":  `invalid CIDR: "10.9.0.0/16". It overlaps "10.0.0.0/8"`,
 	} {
 		req := swarm.InitRequest{DefaultAddrPool: []netip.Prefix{netip.MustParsePrefix("10.0.0.0/8"), netip.MustParsePrefix(pool)}}

@@ -17,7 +17,7 @@ import (
 // manager's loops.
 func (h *Role) lead(ctx context.Context) error {
 	if err := h.establish(ctx); err != nil {
-		return fmt.Errorf("establish swarm: %w", err)
+		return fmt.Errorf("initialize swarm: %w", err)
 	}
 	if h.cfg.Session.Expired() {
 		h.cfg.Session.Renew()

@@ -58,7 +58,7 @@ func (h *Role) DemoteBeforeLeaving(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, demotionTimeout)
 	defer cancel()
 	if err := h.requestDemotion(ctx); err != nil {
-		h.cfg.Logger.WarnContext(ctx, "leaving without the other managers' knowing", "err", err)
+		h.cfg.Logger.WarnContext(ctx, "leaving the swarm without being demoted first: the demotion request failed", "err", err)
 		return false
 	}
 	select {

@@ -48,7 +48,7 @@ func (d *RaftDir) Check(st identity.State) error {
 		return nil
 	}
 	if _, err := os.Stat(d.ReplicaDir(st.RaftID)); errors.Is(err, os.ErrNotExist) {
-		return fmt.Errorf("open replica: %w: the swarm's state is gone from %s", replica.ErrDamaged, d.ReplicaDir(st.RaftID))
+		return fmt.Errorf("open replica: %w: the swarm's state is missing from %s", replica.ErrDamaged, d.ReplicaDir(st.RaftID))
 	}
 	return nil
 }

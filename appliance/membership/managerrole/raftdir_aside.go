@@ -59,9 +59,9 @@ func (d *RaftDir) KeepEarlier(dir string) error {
 			continue
 		}
 		if err := os.Rename(dir, to); err != nil {
-			return fmt.Errorf("set Raft data aside that the node does not use: %w", err)
+			return fmt.Errorf("rename unused Raft data directory: %w", err)
 		}
-		d.Logger.Warn("set Raft data aside that the node does not use", "from", dir, "kept", to)
+		d.Logger.Warn("renamed a Raft data directory that the node does not use", "from", dir, "kept", to)
 		return durable.SyncDir(d.Root)
 	}
 }

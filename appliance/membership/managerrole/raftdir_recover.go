@@ -46,14 +46,14 @@ func (d *RaftDir) Recover(ctx context.Context, as address.Requested) error {
 	// membership, from one that somebody has copied here.
 	if from := d.ReplicaDir(st.RaftID); st.RaftID != "" {
 		if err := os.Rename(from, from+beforeSuffix); err != nil && !errors.Is(err, os.ErrNotExist) {
-			d.Logger.WarnContext(ctx, "could not rename the replica from before the recovery", "err", err)
+			d.Logger.WarnContext(ctx, "could not rename the Raft data directory from before the recovery", "err", err)
 		}
 	}
 	// A damaged replica may have changes that the new one lacks, so it is never removed as
 	// replaced. And no later recovery must go back to it.
 	for _, aside := range d.Aside(st) {
 		if err := d.KeepEarlier(aside.Dir); err != nil {
-			d.Logger.WarnContext(ctx, "could not rename a damaged replica", "err", err)
+			d.Logger.WarnContext(ctx, "could not rename a damaged Raft data directory", "err", err)
 		}
 	}
 	return nil

@@ -32,7 +32,7 @@ type origin struct {
 // it is sealed with the unlock key.
 func WriteBackup(w io.Writer, snap *store.Snapshot, st identity.State, passphrase seal.Secret, in backup.Origin) error {
 	if snap.Rehearsal() {
-		return errkind.Errorf(errdefs.ErrConflict, "this swarm is a rehearsal, and cannot be backed up: back up the real swarm")
+		return errkind.Errorf(errdefs.ErrConflict, "this swarm is a restore test (--rehearse), and cannot be backed up: back up the real swarm")
 	}
 	kind, key, err := backupKey(passphrase, snap.Cluster().UnlockKey)
 	if err != nil {
@@ -60,7 +60,7 @@ func backupKey(passphrase, unlockKey seal.Secret) (backup.Kind, seal.Secret, err
 	case len(unlockKey) > 0:
 		return backup.UnlockKey, seal.Secret(identity.FormatUnlockKey(unlockKey)), nil
 	}
-	return "", nil, errors.New("the swarm has no unlock key, so the backup needs a passphrase. With autolock, skep swarm unlock-key makes that key")
+	return "", nil, errors.New("the swarm has no unlock key, so the backup needs a passphrase. If autolock is on, 'skep swarm unlock-key' creates that key")
 }
 
 // Backup is the content of a backup.

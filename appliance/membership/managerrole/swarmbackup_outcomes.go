@@ -54,7 +54,7 @@ func (s *survey) all(replaced []targetSecret) []backup.Outcome {
 		s.addOffInRehearsal("floating address", a.ID, "no node holds it")
 	}
 	for n := range s.snap.Notifiers.All() {
-		s.addOffInRehearsal("notifier", n.Name, "nothing is posted")
+		s.addOffInRehearsal("notifier", n.Name, "no notifications are sent")
 	}
 	for c := range s.snap.PoolContainers.All() {
 		s.addOffInRehearsal("container of the pool", c.Name, "it is not started")
@@ -71,12 +71,12 @@ func (s *survey) users() {
 	o := backup.Outcome{Kind: "users", Name: "contexts", Back: s.snap.Cluster().Access != nil}
 	switch {
 	case !o.Back:
-		o.Detail = "they need the former admin section in this node's file, which the backup does not have"
+		o.Detail = "they work only after the old admin section is added to this node's node file; the backup does not include it"
 		o.Command = "skep credentials add-nodes"
 	case s.rehearsal:
-		o.Detail = "they are not admitted in a rehearsal"
+		o.Detail = "they are not accepted in a restore test"
 	default:
-		o.Detail = "revoke again whoever was revoked after this backup"
+		o.Detail = "users who were revoked after this backup have access again: revoke them again"
 		o.Command = "skep credentials ls"
 	}
 	s.add(o)
@@ -87,7 +87,7 @@ func (s *survey) users() {
 func (s *survey) addOffInRehearsal(kind, name, effect string) {
 	o := backup.Outcome{Kind: kind, Name: name, Back: true}
 	if s.rehearsal {
-		o.Detail = effect + " in a rehearsal"
+		o.Detail = effect + " in a restore test"
 	}
 	s.add(o)
 }
@@ -100,11 +100,11 @@ func (s *survey) targets(replaced []targetSecret) {
 		case !isSaved(s.snap, t.Spec.Name):
 			continue
 		case s.rehearsal:
-			o.Detail = "it is only read in a rehearsal"
+			o.Detail = "it is read-only in a restore test"
 		case slices.Contains(namesOf(replaced), t.Spec.Name):
-			o.Detail = "it is now the target that you have restored from, and gets the next backups"
+			o.Detail = "it now points to the target that you restored from, and future backups go there"
 		default:
-			o.Detail = "backups go on to " + t.target.String() + ", with the keys that the swarm had"
+			o.Detail = "backups continue to go to " + t.target.String() + ", with the same credentials as before"
 		}
 		s.add(o)
 	}
@@ -116,7 +116,7 @@ func (s *survey) mounts(svc *object.Service) {
 	if spec == nil {
 		return
 	}
-	where := "it is in no backup; service " + svc.Spec.Name + " had it on " + s.nodesOf(svc)
+	where := "it is not in any backup; service " + svc.Spec.Name + " had it on " + s.nodesOf(svc)
 	for _, m := range spec.Mounts {
 		local := slices.Contains(homes.Volumes(&svc.Spec.TaskTemplate), m.Source)
 		switch {
@@ -127,7 +127,7 @@ func (s *survey) mounts(svc *object.Service) {
 		case local:
 			s.add(backup.Outcome{Kind: "local volume", Name: m.Source, Detail: where})
 		case hasOptions(m) && m.VolumeOptions.DriverConfig.Options["type"] != "tmpfs":
-			s.add(backup.Outcome{Kind: "network volume", Name: m.Source, Detail: "it is in no backup; service " + svc.Spec.Name + " needs its server"})
+			s.add(backup.Outcome{Kind: "network volume", Name: m.Source, Detail: "it is not in any backup; service " + svc.Spec.Name + " needs its server"})
 		}
 	}
 }
@@ -168,7 +168,7 @@ func (s *survey) constraints(svc *object.Service) {
 			}
 		}
 		slices.Sort(met)
-		s.add(backup.Outcome{Kind: "constraint", Name: text, Detail: fmt.Sprintf("service %s needs a node that meets it, as %s did",
+		s.add(backup.Outcome{Kind: "constraint", Name: text, Detail: fmt.Sprintf("service %s needs a node that meets this constraint (previously: %s)",
 			svc.Spec.Name, cmp.Or(strings.Join(met, ", "), "none"))})
 	}
 }

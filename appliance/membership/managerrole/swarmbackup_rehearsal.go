@@ -63,7 +63,7 @@ func planRehearsal(snap *store.Snapshot, self string, now time.Time) (*store.Tx,
 
 func unreachable(n *object.Node, now time.Time) *object.Node {
 	n = object.Copy(n)
-	n.Status = swarm.NodeStatus{State: swarm.NodeStateDown, Message: "it takes no part in the rehearsal"}
+	n.Status = swarm.NodeStatus{State: swarm.NodeStateDown, Message: "it is not part of the restore test"}
 	n.StateSince = now.UnixNano()
 	n.DataPath = ""
 	n.TunnelKey = ""

@@ -56,7 +56,7 @@ func (b *Backup) Prepare(ctx context.Context, on RestoringMachine, o backup.Rest
 	outcomes := (&survey{snap: saved, self: described, rehearsal: o.Rehearse}).all(targets)
 	if o.Rehearse {
 		if err = b.rehearse(self.ID, now); err != nil {
-			return nil, fmt.Errorf("prepare the rehearsal: %w", err)
+			return nil, fmt.Errorf("prepare the restore test: %w", err)
 		}
 		standIn(saved, self)
 	}
@@ -135,8 +135,9 @@ func CheckGone(ctx context.Context, id identity.State, managers []backup.Manager
 	for _, p := range managers {
 		g.Go(func() error {
 			if _, err := self.Identify(ctx, p.Addr); err == nil {
-				return errkind.Errorf(errdefs.ErrConflict, `a manager of this swarm still runs at %s: let this node join it, `+
-					`after "docker swarm init --force-new-cluster" there if it has no quorum. To go back to the backup, stop all managers first. To practise, use --rehearse`, p.Addr)
+				return errkind.Errorf(errdefs.ErrConflict, `a manager of this swarm still runs at %s: join this node to it instead. `+
+					`If it has no quorum, first run 'docker swarm init --force-new-cluster' there. `+
+					`To restore the backup anyway, stop all managers first. To test the restore, use --rehearse`, p.Addr)
 			}
 			return nil
 		})

@@ -59,7 +59,7 @@ func replacedTargets(snap *store.Snapshot, name string, text []byte) ([]targetSe
 	}
 	isUnique := len(candidates) > 0 && len(filter(candidates, sameAddress(candidates[0].target))) == len(candidates)
 	if !isUnique {
-		return nil, fmt.Errorf("say with --secret which of the swarm's targets this one stands for: %s", strings.Join(namesOf(all), ", "))
+		return nil, fmt.Errorf("cannot tell which of the swarm's backup targets you are restoring from; specify its secret with --secret: %s", strings.Join(namesOf(all), ", "))
 	}
 	// Several stacks may each have a secret for the same place.
 	return filter(all, sameAddress(candidates[0].target)), nil
