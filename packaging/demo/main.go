@@ -60,7 +60,7 @@ The site is at http://%[1]s/. In another terminal, try:
   %[2]s -H unix://%[3]s dashboard
   %[2]s -H unix://%[3]s service scale hello=5
 
-docker takes the same -H option. The nodes have no internet access.
+docker accepts the same -H option. The nodes have no internet access.
 Press Ctrl-C to stop them and remove everything.
 `
 

@@ -3,7 +3,7 @@
 //
 //	go run ./packaging/disk image       everything that is published
 //	go run ./packaging/disk initramfs   the kernel and the initramfs alone, to boot directly
-//	go run ./packaging/disk lock        takes the newest packages into packaging/contents
+//	go run ./packaging/disk lock        pins the newest package versions in packaging/contents
 package main
 
 import (

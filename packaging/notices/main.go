@@ -1,5 +1,5 @@
-// Notices writes two files beside each binary that it is given: BINARY.notices.txt with the licences
-// of all that is linked into it, and BINARY.cdx.json, its bill of materials in CycloneDX's format.
+// Notices writes two files next to each binary that it is given: BINARY.notices.txt with the licences
+// of everything that is linked into it, and BINARY.cdx.json, its bill of materials in CycloneDX's format.
 // It fails for a licence that is unknown or not accepted.
 //
 // It runs at the top of the tree that the binaries were built from, and reads only local files.

@@ -1,5 +1,5 @@
-// Preinit is the program that the kernel of the OS image starts. It unpacks Skep's binary, puts it
-// in its own place, and runs it as the same process.
+// Preinit is the first process that the kernel of the OS image starts. It unpacks Skep's binary,
+// replaces its own file with it, and executes it as the same process.
 //
 // The kernel unpacks an initramfs into a tmpfs, which may take only half of the memory that is free
 // early in the boot. On the smallest supported machine that is less than the system needs, although
