@@ -137,7 +137,7 @@ func TestRun_ValidatesByDNS(t *testing.T) {
 	for _, host := range hosts {
 		verify(t, r.await("auto/"+host, "a certificate for "+host, tidied), strings.Replace(host, "*", "any", 1), r.pebble.Root(t))
 	}
-	r.fails(away, "the DNS lookup of away.example.net failed") // Knot is no resolver
+	r.fails(away, "no DNS response for away.example.net") // Knot is no resolver
 	if shared, aliased := r.values("_acme-challenge.example.com"), r.values("shop.acme.example.com"); shared != 1 || aliased != 0 {
 		t.Errorf("the records are left with %d and %d values", shared, aliased)
 	}
