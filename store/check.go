@@ -45,7 +45,7 @@ func Check(encoded []byte) error {
 }
 
 func tooLarge(what string, n, most int) error {
-	return fmt.Errorf("%s takes %d bytes, and %d are the most", what, n, most)
+	return fmt.Errorf("%s has %d bytes, but the limit is %d", what, n, most)
 }
 
 // blame returns the user's error for a transaction that failed its check. It

@@ -50,7 +50,7 @@ func parse(encoded []byte) (*command, error) {
 		return nil, &FatalError{errNewer(c.V)}
 	}
 	if c.V != commandVersion && !raised(c.V) || c.Type != commandChange {
-		return nil, &FatalError{fmt.Errorf("unknown command %q, version %d: the swarm is used by a newer version of this program", c.Type, c.V)}
+		return nil, &FatalError{fmt.Errorf("unknown command %q, version %d: it was written by a newer version of Skep", c.Type, c.V)}
 	}
 	return c, nil
 }

@@ -37,11 +37,11 @@ func (tx *Tx) Require(level object.Format) error {
 		return nil
 	}
 	if c == nil {
-		return errkind.Errorf(errdefs.ErrUnavailable, "the swarm is not founded yet")
+		return errkind.Errorf(errdefs.ErrUnavailable, "the swarm has not been created yet")
 	}
 	if behind := tx.base.Behind(level); len(behind) > 0 {
 		return errkind.Errorf(errdefs.ErrFailedPrecondition,
-			"this needs format level %d, and the swarm has level %d. It can be raised when every manager is up and has been updated: %s",
+			"this needs format level %d, and the swarm has level %d. The level can be raised when every manager is up and has been updated: %s",
 			level, c.Level(), strings.Join(behind, ", "))
 	}
 	for n := range tx.base.Managers() {

@@ -140,7 +140,7 @@ func (t *tree) load(r *bufio.Reader, count int) error {
 			shareStates(task)
 		}
 		if _, twice := t.rows.Load(t.schema.row(o)); twice {
-			return fmt.Errorf("%s %s is there twice", t.schema.kind, o.Key())
+			return fmt.Errorf("%s %s appears twice", t.schema.kind, o.Key())
 		}
 	}
 	t.fillIndexes()
@@ -164,7 +164,7 @@ func readFrame(r *bufio.Reader, v any) error {
 		return noEOF(err)
 	}
 	if n > MaxCommand+metaRoom {
-		return fmt.Errorf("a frame of %d bytes", n)
+		return fmt.Errorf("invalid frame size of %d bytes", n)
 	}
 	b, err := r.Peek(int(n)) // avoids a copy if it fits into the buffer
 	if err == nil {

@@ -44,8 +44,8 @@ func tunnelAddr(n *object.Node) netip.Addr {
 // AdmitsVersion returns an error if a node's program cannot be part of the swarm, even as a worker.
 func (s *Snapshot) AdmitsVersion(level object.Format) error {
 	if s.WireGuard() && level < object.WireGuardFormat {
-		return fmt.Errorf("this swarm uses WireGuard between its nodes, and this node's version of Skep has none: "+
-			"update Skep on this node, or turn WireGuard off on a manager with %q", "skep swarm update --wireguard=false")
+		return fmt.Errorf("this swarm uses WireGuard between its nodes, but this node's version of Skep does not support it: "+
+			"update Skep on this node, or turn WireGuard off on a manager with '%s'", "skep swarm update --wireguard=false")
 	}
 	return nil
 }
@@ -54,7 +54,7 @@ func (s *Snapshot) AdmitsVersion(level object.Format) error {
 // would be cut off from the others.
 func (tx *Tx) SetWireGuard(on bool) error {
 	if tx.cluster() == nil {
-		return errkind.Errorf(errdefs.ErrUnavailable, "the swarm is not founded yet")
+		return errkind.Errorf(errdefs.ErrUnavailable, "the swarm has not been created yet")
 	}
 	if tx.cluster().WireGuard == on {
 		return nil

@@ -206,7 +206,7 @@ func (a *Agent) restoreTasks(ctx context.Context, g *errgroup.Group) {
 	items, err := a.load()
 	if err != nil {
 		// The managers send the assignments again. Until then running containers stay.
-		a.cfg.Logger.ErrorContext(ctx, "stored tasks lost", "err", err, "kept", moveAside(a.cfg.File))
+		a.cfg.Logger.ErrorContext(ctx, "could not read the stored tasks; waiting for the managers to send them again", "err", err, "kept", moveAside(a.cfg.File))
 	}
 	if items == nil {
 		return
@@ -234,7 +234,7 @@ func (a *Agent) retain(ctx context.Context) {
 	slices.Sort(ids)
 	err := a.cfg.Executor.Retain(ctx, ids)
 	if err != nil {
-		a.cfg.Logger.WarnContext(ctx, "could not remove what is left of former tasks", "err", err)
+		a.cfg.Logger.WarnContext(ctx, "could not remove the leftovers of old tasks", "err", err)
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()

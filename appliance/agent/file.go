@@ -109,7 +109,7 @@ func (a *Agent) dropOutdatedFile(ctx context.Context, cause error) {
 	if err == nil {
 		err = durable.SyncDir(filepath.Dir(a.cfg.File))
 	}
-	a.cfg.Logger.WarnContext(ctx, "following assignments that could not be stored", "err", errors.Join(cause, err))
+	a.cfg.Logger.WarnContext(ctx, "could not store the task assignments on disk; applying them anyway", "err", errors.Join(cause, err))
 }
 
 func (a *Agent) content() (content, error) {

@@ -137,7 +137,7 @@ type networksContent struct {
 func (a *Agent) restoreNetworks(ctx context.Context) {
 	v, err := a.loadNetworks()
 	if err != nil {
-		a.cfg.Logger.ErrorContext(ctx, "stored networks lost", "err", err, "kept", moveAside(a.cfg.NetworksFile))
+		a.cfg.Logger.ErrorContext(ctx, "could not read the stored networks; waiting for the managers to send them again", "err", err, "kept", moveAside(a.cfg.NetworksFile))
 	}
 	if v == nil {
 		return

@@ -20,13 +20,13 @@ func (a *Agent) Reseal(context.Context) error {
 	a.networks.fileMu.Lock()
 	defer a.networks.fileMu.Unlock()
 	if err := a.resealFile(a.cfg.File, domain); err != nil {
-		return fmt.Errorf("reseal task file: %w", err)
+		return fmt.Errorf("re-encrypt task file: %w", err)
 	}
 	if a.cfg.NetworksFile == "" {
 		return nil
 	}
 	if err := a.resealFile(a.cfg.NetworksFile, networksDomain); err != nil {
-		return fmt.Errorf("reseal networks file: %w", err)
+		return fmt.Errorf("re-encrypt networks file: %w", err)
 	}
 	return nil
 }

@@ -161,7 +161,7 @@ func (s *session) hello(d wire.Describe) error {
 	case m.Error != nil:
 		return m.Error.Err()
 	case m.Welcome == nil:
-		return errors.New("manager does not welcome this node")
+		return errors.New("the manager did not start the session with a welcome message")
 	}
 	s.timeout = receiveTimeout(m.Welcome.Period)
 	s.period <- m.Welcome.Period
@@ -338,4 +338,4 @@ func (s *session) leave(ctx context.Context, informed chan<- struct{}) error {
 }
 
 // errLeft is the end of a session because the node leaves its swarm.
-var errLeft = errors.New("the node leaves the swarm")
+var errLeft = errors.New("the node is leaving the swarm")

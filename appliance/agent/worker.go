@@ -150,7 +150,7 @@ func (w *worker) stopRevived(ctx context.Context) {
 		return
 	}
 	if err := w.controller.Shutdown(ctx); err != nil {
-		w.agent.cfg.Logger.WarnContext(ctx, "could not stop the container of an ended task", "task", as.Task.ID, "err", err)
+		w.agent.cfg.Logger.WarnContext(ctx, "could not stop the container of a finished task", "task", as.Task.ID, "err", err)
 	}
 }
 

@@ -96,18 +96,18 @@ func wrongs(t *testing.T) map[string][]wrong {
 			about("managers that are nowhere", `manager \"m\" cannot be reached at \"here\"`, wire.Swarm{Managers: []wire.Peer{{NodeID: "m", Addr: "here"}}}),
 			about("an unknown role", `role \"queen\"`, wire.Swarm{Role: "queen"}),
 			about("an impossible port", "data path port 65536", wire.Swarm{DataPathPort: 1 << 16}),
-			about("a key of no use", "a key of the gossip has 3 bytes", wire.Swarm{GossipKeys: [][]byte{{1, 2, 3}}}),
+			about("a key of no use", "a gossip key has the invalid length of 3 bytes", wire.Swarm{GossipKeys: [][]byte{{1, 2, 3}}}),
 		},
 		"Nodes": {
-			{"nowhere", is(wire.Message{Nodes: &wire.Nodes{Complete: true, Items: []wire.Peer{{NodeID: "n9", Addr: "moon"}}}}), `node \"n9\" is not at \"moon\"`, false},
+			{"nowhere", is(wire.Message{Nodes: &wire.Nodes{Complete: true, Items: []wire.Peer{{NodeID: "n9", Addr: "moon"}}}}), `node \"n9\" has the invalid address \"moon\"`, false},
 			{"unknown ones that are gone", is(wire.Message{Nodes: &wire.Nodes{Gone: []string{"", "n10"}}}), "", false},
 		},
 		"Networks": {
 			connect("no number", `network \"b\": VNI 0`, wire.NetworkItem{Network: &wire.Network{ID: "b"}}),
-			connect("an impossible subnet", `network \"b\": subnet`, wire.NetworkItem{Network: &wire.Network{ID: "b", VNI: 5, Subnets: []wire.Subnet{{}}}}),
+			connect("an impossible subnet", `network \"b\": invalid subnet`, wire.NetworkItem{Network: &wire.Network{ID: "b", VNI: 5, Subnets: []wire.Subnet{{}}}}),
 			connect("on a network that is not there", `network \"b\" is not known`, wire.NetworkItem{Service: &wire.NetworkService{Network: "b", ID: "s"}}),
 			connect("nothing", "does not have exactly one part", wire.NetworkItem{}),
-			{"of another state", is(wire.Message{Networks: &wire.Networks{Version: 1}}), "networks of version 1 follow", true},
+			{"of another state", is(wire.Message{Networks: &wire.Networks{Version: 1}}), "network update 1 is out of order", true},
 		},
 		"IPsecKeys": {
 			keys("a short key", `a key for node \"n2\" has 1 bytes`, wire.IPsecPair{Node: "n2", Address: there, Out: &wire.IPsecKey{SPI: 256, Key: []byte{1}}}),

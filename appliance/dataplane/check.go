@@ -105,15 +105,15 @@ func findInView(v *wire.NetworkView, ref string) *wire.NetworkMembers {
 func (d *desired) reasonMissing(m *wire.NetworkMembers) string {
 	switch {
 	case d == nil || d.input.view == nil || d.input.view.Networks[m.ID] == nil:
-		return "the network is not made yet"
+		return "the network has not been created yet"
 	case d.neverEncrypts(m.ID):
-		return "the network is encrypted, which this node cannot do: " + d.input.self.noESP
+		return "the network is encrypted, but this node does not support encryption: " + d.input.self.noESP
 	case !d.input.view.Hosts[d.input.self.node].Address.IsValid():
-		return "the address of this node's traffic is not known"
+		return "this node's data path address is not known"
 	case d.ownerOfVNI(m) != nil:
 		return fmt.Sprintf("its VXLAN ID %d is still used here by network %s, which was removed while containers were on it", m.VNI, d.ownerOfVNI(m).spec.Name)
 	case m.Encrypted:
-		return "the keys of the encrypted network are not there yet"
+		return "the keys of the encrypted network have not been received yet"
 	}
 	return ""
 }
@@ -124,7 +124,7 @@ func (d *desired) reasonNoMesh(n *localNetwork) string {
 	if !n.spec.Ingress || d.mesh != nil {
 		return ""
 	}
-	return fmt.Sprintf("this node has none of the routing mesh's %d slots, and does not publish ports of the swarm", labelspec.LastSlot)
+	return fmt.Sprintf("the routing mesh is limited to %d nodes and does not include this one, so this node does not serve the swarm's published ports", labelspec.LastSlot)
 }
 
 // inspect compares what this node has of a network with the plan.
@@ -167,7 +167,7 @@ func (c *attachedContainer) inspect(ctx context.Context, n *localNetwork, f *obs
 	}
 	if c.balancer == nil {
 		if len(n.services) > 0 {
-			say("it has no balancer")
+			say("it has no load balancer")
 		}
 		return
 	}
@@ -177,9 +177,9 @@ func (c *attachedContainer) inspect(ctx context.Context, n *localNetwork, f *obs
 	case err != nil:
 		say("%v", err)
 	case wrong > 0:
-		say("its balancer was changed (%d differences)", wrong)
+		say("its load balancer was changed (%d differences)", wrong)
 	case !slices.Contains(c.balancedFor, n):
-		say("its balancer follows another plan")
+		say("its load balancer has an outdated configuration")
 	}
 }
 

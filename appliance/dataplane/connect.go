@@ -154,7 +154,7 @@ func (d *desired) missingFor(e endpoint.Endpoint) (missing string, err error) {
 		switch {
 		case n == nil && d.neverEncrypts(o.Network):
 			return "", errkind.Errorf(errors.Join(errdefs.ErrFailedPrecondition, taskerr.ErrUnfit),
-				"network %s is encrypted, which this node cannot do: %s", d.input.view.Networks[o.Network].Name, d.input.self.noESP)
+				"network %s is encrypted, but this node does not support encryption: %s", d.input.view.Networks[o.Network].Name, d.input.self.noESP)
 		case n == nil:
 			return name, nil
 		}

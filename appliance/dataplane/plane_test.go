@@ -136,7 +136,7 @@ func TestConnect_ToAnEncryptedNetworkIsRefused(t *testing.T) {
 		if !errdefs.IsFailedPrecondition(err) || !errors.Is(err, taskerr.ErrUnfit) || errors.Is(err, taskerr.ErrTemporary) {
 			t.Error(err)
 		}
-		if text := fmt.Sprint(err); text != "network Front is encrypted, which this node cannot do: no xfrm" {
+		if text := fmt.Sprint(err); text != "network Front is encrypted, but this node does not support encryption: no xfrm" {
 			t.Error(text)
 		}
 		want(t, w, "frames", "names")

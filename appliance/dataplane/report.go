@@ -27,7 +27,7 @@ func report(in *input, n *localNetwork, f observed) object.NodeCheck {
 		c.Faults = append(c.Faults, f.readErr.Error())
 	}
 	if extra := f.kernel.Superfluous; len(extra) > 0 {
-		c.Faults = append(c.Faults, fmt.Sprintf("%d entries too many: %s", len(extra), list(extra)))
+		c.Faults = append(c.Faults, fmt.Sprintf("%d unexpected entries in the kernel: %s", len(extra), list(extra)))
 	}
 	r := reporter{in: in, localNetwork: n, observed: f, peers: map[link.MAC]bool{}}
 	for _, peer := range n.overlay.Peers {
@@ -99,7 +99,7 @@ func (r *reporter) frames(e backendRecord) (object.CheckMark, string) {
 	lost := r.missing(mac, e.Addresses)
 	switch {
 	case r.readErr != nil:
-		return object.CheckNo, "the kernel's part cannot be read"
+		return object.CheckNo, "the kernel's network state cannot be read"
 	case len(lost) > 0:
 		return object.CheckNo, "missing: " + list(lost)
 	case here && r.attached[e.ID], r.peers[mac] && !here:
@@ -150,7 +150,7 @@ func (r *reporter) balancer(e backendRecord) (object.CheckMark, string) {
 		return object.CheckNone, ""
 	}
 	if !r.balanced {
-		return object.CheckNo, "a balancer is misconfigured"
+		return object.CheckNo, "a load balancer is misconfigured"
 	}
 	return object.CheckYes, ""
 }
@@ -175,7 +175,7 @@ func (r *reporter) echo(e backendRecord) (object.CheckResult, time.Duration, str
 	case e.backend != active:
 		return object.CheckUnasked, 0, "its node seems to be dead"
 	case r.source.path == "":
-		return object.CheckUnasked, 0, "no container here to ask from"
+		return object.CheckUnasked, 0, "this node has no container to ping from"
 	}
 	slowest, pinged := time.Duration(0), false
 	for _, a := range e.Addresses {
@@ -184,12 +184,12 @@ func (r *reporter) echo(e backendRecord) (object.CheckResult, time.Duration, str
 		}
 		took, ok := r.echoes[a]
 		if !ok {
-			return object.CheckSilent, 0, fmt.Sprintf("%s does not answer %s", a, r.source.name)
+			return object.CheckSilent, 0, fmt.Sprintf("%s does not respond to pings from %s", a, r.source.name)
 		}
 		slowest, pinged = max(slowest, took), true
 	}
 	if !pinged {
-		return object.CheckUnasked, 0, "no address of its family to ask from"
+		return object.CheckUnasked, 0, "no source address of the same IP version to ping from"
 	}
 	return object.CheckOK, slowest, ""
 }

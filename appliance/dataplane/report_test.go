@@ -95,7 +95,7 @@ web.e on n3 active: frames yes, names yes, balancer yes: ok 3ms
 			delete(f.echoes, addr("10.0.1.4"))
 		}, `
 fault: br0 is misconfigured
-fault: 1 entries too many: neigh 10.0.1.77 lladdr 02:42:0a:00:01:4d
+fault: 1 unexpected entries in the kernel: neigh 10.0.1.77 lladdr 02:42:0a:00:01:4d
 box on n2 active: frames yes, names yes, balancer -: ok 4ms
 web.a on n1 active: frames yes, names yes, balancer yes: ok 1ms
 web.b on n2 active: frames no, names yes, balancer yes: not programmed 0s | missing: fdb 02:42:0a:00:01:04 dst 192.0.2.2, neigh 10.0.1.4 lladdr 02:42:0a:00:01:04
@@ -107,15 +107,15 @@ web.e on n3 active: frames yes, names yes, balancer yes: ok 3ms
 			f.lookups["tasks.Web"] = addrs("10.0.1.3")
 			delete(f.lookups, "box")
 			f.lookupErrs = map[string]error{"box": errors.New("ask for box: no such host")}
-			f.balanced, f.faults = false, []string{"container c0ffee: its balancer was changed (2 differences)"}
+			f.balanced, f.faults = false, []string{"container c0ffee: its load balancer was changed (2 differences)"}
 		}, `
-fault: container c0ffee: its balancer was changed (2 differences)
+fault: container c0ffee: its load balancer was changed (2 differences)
 box on n2 active: frames yes, names no, balancer -: not programmed 0s | ask for box: no such host
-web.a on n1 active: frames yes, names yes, balancer no: not programmed 0s | a balancer is misconfigured
-web.b on n2 active: frames yes, names no, balancer no: not programmed 0s | tasks.Web does not resolve to 10.0.1.4; a balancer is misconfigured
+web.a on n1 active: frames yes, names yes, balancer no: not programmed 0s | a load balancer is misconfigured
+web.b on n2 active: frames yes, names no, balancer no: not programmed 0s | tasks.Web does not resolve to 10.0.1.4; a load balancer is misconfigured
 web.c on n2 draining: frames yes, names -, balancer -: not asked 0s | it is not active: draining
 web.d on n3 prepared: frames yes, names -, balancer -: not asked 0s | it is not active: prepared
-web.e on n3 active: frames yes, names no, balancer no: not programmed 0s | tasks.Web does not resolve to 10.0.1.7; a balancer is misconfigured
+web.e on n3 active: frames yes, names no, balancer no: not programmed 0s | tasks.Web does not resolve to 10.0.1.7; a load balancer is misconfigured
 `},
 		{"somebody is silent, a node is down, one seems dead", func(v *wire.NetworkView, in *input, f *observed) {
 			in.suspected = map[string]bool{"n2": true}
@@ -125,7 +125,7 @@ web.e on n3 active: frames yes, names no, balancer no: not programmed 0s | tasks
 			delete(f.echoes, addr("10.0.1.3"))
 		}, `
 box on n2 active: frames yes, names -, balancer -: not asked 0s | its node seems to be dead
-web.a on n1 active: frames yes, names yes, balancer yes: no answer 0s | 10.0.1.3 does not answer c0ffee
+web.a on n1 active: frames yes, names yes, balancer yes: no answer 0s | 10.0.1.3 does not respond to pings from c0ffee
 web.b on n2 active: frames yes, names -, balancer -: not asked 0s | its node seems to be dead
 web.c on n2 draining: frames yes, names -, balancer -: not asked 0s | it is not active: draining
 web.d on n3 prepared: frames yes, names -, balancer -: not asked 0s | it is not active: prepared
@@ -137,9 +137,9 @@ web.e on n3 active: frames yes, names -, balancer -: not asked 0s | its node is 
 			h.Address = netip.Addr{}
 			v.Hosts["n3"] = h
 		}, `
-box on n2 active: frames yes, names -, balancer -: not asked 0s | no container here to ask from
+box on n2 active: frames yes, names -, balancer -: not asked 0s | this node has no container to ping from
 web.a on n1 active: frames no, names -, balancer -: not programmed 0s | its container is not connected
-web.b on n2 active: frames yes, names -, balancer -: not asked 0s | no container here to ask from
+web.b on n2 active: frames yes, names -, balancer -: not asked 0s | this node has no container to ping from
 web.c on n2 draining: frames yes, names -, balancer -: not asked 0s | it is not active: draining
 web.d on n3 prepared: frames no, names -, balancer -: not programmed 0s | the address of its node is not known
 web.e on n3 active: frames no, names -, balancer -: not programmed 0s | the address of its node is not known
@@ -149,12 +149,12 @@ web.e on n3 active: frames no, names -, balancer -: not programmed 0s | the addr
 			f.source.sources = addrs("fd00::1")
 		}, `
 fault: list neighbours: no
-box on n2 active: frames no, names yes, balancer -: not programmed 0s | the kernel's part cannot be read
-web.a on n1 active: frames no, names yes, balancer yes: not programmed 0s | the kernel's part cannot be read
-web.b on n2 active: frames no, names yes, balancer yes: not programmed 0s | the kernel's part cannot be read
-web.c on n2 draining: frames no, names -, balancer -: not programmed 0s | the kernel's part cannot be read
-web.d on n3 prepared: frames no, names -, balancer -: not programmed 0s | the kernel's part cannot be read
-web.e on n3 active: frames no, names yes, balancer yes: not programmed 0s | the kernel's part cannot be read
+box on n2 active: frames no, names yes, balancer -: not programmed 0s | the kernel's network state cannot be read
+web.a on n1 active: frames no, names yes, balancer yes: not programmed 0s | the kernel's network state cannot be read
+web.b on n2 active: frames no, names yes, balancer yes: not programmed 0s | the kernel's network state cannot be read
+web.c on n2 draining: frames no, names -, balancer -: not programmed 0s | the kernel's network state cannot be read
+web.d on n3 prepared: frames no, names -, balancer -: not programmed 0s | the kernel's network state cannot be read
+web.e on n3 active: frames no, names yes, balancer yes: not programmed 0s | the kernel's network state cannot be read
 `},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
@@ -194,7 +194,7 @@ func TestCheck_ReadsTheKernelAndPingsFromAContainer(t *testing.T) {
 		delete(w.echoes, addr("10.0.1.4"))
 		w.mu.Unlock()
 		c, err := w.Check(t.Context(), "front")
-		if got := reported(c); err != nil || c.Well() || !strings.Contains(got, "fault: container a: its balancer was changed (4 differences)") {
+		if got := reported(c); err != nil || c.Well() || !strings.Contains(got, "fault: container a: its load balancer was changed (4 differences)") {
 			t.Errorf("%v %s", err, got)
 		}
 		if _, err := w.Check(t.Context(), "back"); !errdefs.IsNotFound(err) || err.Error() != "network back is not on this node" {
@@ -225,7 +225,7 @@ func TestCheck_OfTheMeshPingsFromItsRouter(t *testing.T) {
 		w.mu.Unlock()
 		c, _ = w.Check(t.Context(), "ingress")
 		if diff := cmp.Diff("fault: the router has no leg\n"+conflict+
-			"tb on n2 active: frames yes, names -, balancer no: not programmed 0s | a balancer is misconfigured\n", reported(c)); diff != "" {
+			"tb on n2 active: frames yes, names -, balancer no: not programmed 0s | a load balancer is misconfigured\n", reported(c)); diff != "" {
 			t.Error(diff)
 		}
 	})
@@ -242,7 +242,7 @@ func TestCheck_OfTheMeshOnANodeWithoutASlot(t *testing.T) {
 		v.Hosts["n1"] = own
 		w.Set(v)
 		synctest.Wait()
-		const reason = "this node has none of the routing mesh's 1023 slots, and does not publish ports of the swarm"
+		const reason = "the routing mesh is limited to 1023 nodes and does not include this one, so this node does not serve the swarm's published ports"
 		c, err := w.Check(t.Context(), "ingress")
 		if diff := cmp.Diff("fault: "+reason+"\n", reported(c)); err != nil || diff != "" {
 			t.Errorf("%v %s", err, diff)
@@ -263,7 +263,7 @@ func TestCheck_SaysWhyANetworkIsMissing(t *testing.T) {
 		w.Set(view(7, members(secret, nil), members(meshNetwork(), nil)))
 		synctest.Wait()
 		for ref, want := range map[string]string{
-			"front":   "fault: the network is encrypted, which this node cannot do: no xfrm\n",
+			"front":   "fault: the network is encrypted, but this node does not support encryption: no xfrm\n",
 			"ingress": "", // no service publishes a port
 		} {
 			c, err := w.Check(t.Context(), ref)
@@ -281,7 +281,7 @@ func TestCheck_SaysWhyANetworkIsMissing(t *testing.T) {
 		if diff := cmp.Diff(object.NetworkHealth{
 			Firewall: "a wall",
 			Balancer: "nft", BalancerReason: "no IPVS",
-			Missing: []object.MissingNetwork{{ID: "front", Name: "Front", Reason: "the network is encrypted, which this node cannot do: no xfrm"}},
+			Missing: []object.MissingNetwork{{ID: "front", Name: "Front", Reason: "the network is encrypted, but this node does not support encryption: no xfrm"}},
 		}, h); diff != "" {
 			t.Error(diff)
 		}

@@ -24,7 +24,7 @@ func (con *connector) Rewire(ctx context.Context, e endpoint.Endpoint) (endpoint
 	at, ok := con.cfg.Attach.Attachment(e.ID)
 	switch {
 	case !ok:
-		return at, errkind.Errorf(errdefs.ErrNotFound, "container %s is on no network", short(e.ID))
+		return at, errkind.Errorf(errdefs.ErrNotFound, "container %s is not connected to any network", short(e.ID))
 	case at.Namespace == "":
 		return at, errkind.Errorf(errdefs.ErrConflict, "container %s uses the node's network", short(e.ID))
 	}

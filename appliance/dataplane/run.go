@@ -142,7 +142,7 @@ func (ap *applier) setMesh(ctx context.Context, d *desired) error {
 	s := *d.mesh
 	path, ok := ap.cfg.Overlay.Namespace(d.meshID)
 	if !ok {
-		return errors.New("publish ports: the mesh's network was not made")
+		return errors.New("publish ports: the ingress network was not created")
 	}
 	s.Namespace = path
 	return ap.cfg.Mesh.Set(ctx, s)
@@ -153,7 +153,7 @@ func (ap *applier) setMesh(ctx context.Context, d *desired) error {
 func (ap *applier) repair(ctx context.Context) {
 	containers := ap.reg.snapshot().containers
 	if _, err := ap.cfg.Overlay.Check(ctx); err != nil && ctx.Err() == nil { // it logs and counts its repairs
-		ap.cfg.Logger.WarnContext(ctx, "did not repair", "what", "frames", "err", err)
+		ap.cfg.Logger.WarnContext(ctx, "could not repair the network configuration", "what", "frames", "err", err)
 	}
 	ap.repairPart(ctx, "mesh", ap.cfg.Mesh.Check)
 	ap.repairPart(ctx, "names", ap.cfg.DNS.Check)
@@ -173,10 +173,10 @@ func (ap *applier) repairPart(ctx context.Context, what string, check func(conte
 	}
 	if n > 0 {
 		ap.repaired.Add(uint64(n))
-		ap.cfg.Logger.WarnContext(ctx, "repaired changes of other programs", "what", what, "differences", n)
+		ap.cfg.Logger.WarnContext(ctx, "repaired network configuration that another program had changed", "what", what, "differences", n)
 	}
 	if err != nil {
-		ap.cfg.Logger.WarnContext(ctx, "did not repair", "what", what, "err", err)
+		ap.cfg.Logger.WarnContext(ctx, "could not repair the network configuration", "what", what, "err", err)
 	}
 }
 

@@ -77,7 +77,7 @@ func (reg *registry) awaitDrained(ctx context.Context, task string) error {
 		select {
 		case <-done:
 		case <-enough.C:
-			reg.cfg.Logger.WarnContext(ctx, "a task stops although other nodes may still send connections to it", "task", task)
+			reg.cfg.Logger.WarnContext(ctx, "stopping a task although other nodes may still send connections to it", "task", task)
 			return nil
 		case <-ctx.Done():
 			return context.Cause(ctx)
@@ -95,7 +95,7 @@ func (reg *registry) awaitRound(ctx context.Context, round uint64, done chan str
 		select {
 		case <-done:
 		case <-enough.C:
-			reg.cfg.Logger.WarnContext(ctx, "timed out while withdrawing a container")
+			reg.cfg.Logger.WarnContext(ctx, "timed out while removing a container from load balancing")
 			return nil
 		case <-ctx.Done():
 			return context.Cause(ctx)

@@ -185,12 +185,12 @@ func (st *copyState) problem(s *store.Snapshot, n need) problems.Problem {
 			continue
 		}
 		name := volumes.NodeName(s, node)
-		p = p.WithDetails(name + " cannot get it: " + a.err.Error())
+		p = p.WithDetails(name + " cannot fetch the image: " + a.err.Error())
 		switch {
 		case errdefs.IsResourceExhausted(a.err):
 			p.Hint = "on " + name + ": skep system df"
 		case len(n.held.nodes) == 0:
-			p.Hint = "skep service update --with-registry-auth " + n.service() + "  # after skep login; if no registry has the image, build it and deploy again"
+			p.Hint = "skep service update --with-registry-auth " + n.service() + "  # run 'skep login' first; if no registry has the image, build it and deploy again"
 		default:
 			p.Hint = "on " + name + ": skep pull " + n.image
 		}

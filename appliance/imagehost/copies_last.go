@@ -69,14 +69,14 @@ func (c *Copier) had(s *store.Snapshot, node string, n need) bool {
 // CheckDeparture returns an error if the last copy of a needed image would go with a node; "" is this one. If the leader
 // is out of reach, or too old to answer, the node may go.
 func (c *Client) CheckDeparture(ctx context.Context, node string) error {
-	wait, advice := 3*lookupWait, "Start the node and run skep pull IMAGE on another"
+	wait, advice := 3*lookupWait, "Start the node and run 'skep pull IMAGE' on another node"
 	if node == "" {
-		wait, advice = leaveWait, "Run skep pull IMAGE on another node"
+		wait, advice = leaveWait, "Run 'skep pull IMAGE' on another node"
 	}
 	last, err := callLeader[LastCopies](ctx, c.cfg, wait, LastCopiesPath, &Departure{Node: node})
 	if err == nil && len(last.Images) > 0 {
 		return errkind.Errorf(errdefs.ErrFailedPrecondition,
-			"the node has the last copy of these images: %s. %s, or build them again and deploy. --force gives the images up",
+			"the node has the last copy of these images: %s. %s, or build them again and deploy. Use --force to continue and lose the images",
 			strings.Join(last.Images, ", "), advice)
 	}
 	return nil

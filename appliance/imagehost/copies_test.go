@@ -134,7 +134,7 @@ func TestCopier_ReportsFailuresAndTriesOtherNodes(t *testing.T) {
 		c.join("strict", errdefs.ErrPermissionDenied)
 		c.expect("a", "")
 		c.join("full", errdefs.ErrResourceExhausted)
-		c.expect("a", "full cannot get it: resource exhausted] on full: skep system df")
+		c.expect("a", "full cannot fetch the image: resource exhausted] on full: skep system df")
 		if c.fetches > 7 {
 			c.t.Errorf("%d attempts", c.fetches)
 		}

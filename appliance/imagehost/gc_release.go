@@ -66,7 +66,7 @@ func (r Releases) Ask(ctx context.Context, req *NeedsRequest) (verdicts []Verdic
 		case err != nil:
 			return nil, err
 		case len(*reply) != len(some):
-			return nil, fmt.Errorf("the leader has judged %d of %d images", len(*reply), len(some))
+			return nil, fmt.Errorf("the leader's reply covers %d images instead of %d", len(*reply), len(some))
 		}
 		verdicts = append(verdicts, *reply...)
 	}

@@ -85,7 +85,7 @@ func (d *Index) Set(node string, h *wire.ImageInventory) {
 		}
 	}
 	if refused := len(h.Images) - d.set(node, h.Complete, images, h.Gone); refused > 0 {
-		d.cfg.Logger.Warn("ignored images of a node: too many, or malformed", "node", node, "images", refused)
+		d.cfg.Logger.Warn("ignored images that a node reported, because there are too many or they are malformed", "node", node, "images", refused)
 	}
 }
 

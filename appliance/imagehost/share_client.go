@@ -109,7 +109,7 @@ func (c *Client) Blob(ctx context.Context, q transfer.Query) (transfer.Part, err
 		<-c.slots
 	})
 	timer := time.AfterFunc(answerWait, func() {
-		cancel(errkind.Errorf(errdefs.ErrUnavailable, "the manager does not answer"))
+		cancel(errkind.Errorf(errdefs.ErrUnavailable, "the manager does not respond"))
 	})
 	part, err := c.blob(ctx, q)
 	if !timer.Stop() && err == nil {
@@ -163,7 +163,7 @@ func partOf(resp *http.Response, q transfer.Query) (transfer.Part, error) {
 	case resp.StatusCode == http.StatusPartialContent && q.Offset > 0:
 		start, size, err := contentRange(resp.Header.Get("Content-Range"))
 		if err != nil || start != q.Offset {
-			return part, errors.New("the answer is another part of it")
+			return part, errors.New("the response contains the wrong range of the blob")
 		}
 		part.Size = size
 		return part, nil
@@ -175,7 +175,7 @@ func partOf(resp *http.Response, q transfer.Query) (transfer.Part, error) {
 		_, err := io.CopyN(io.Discard, resp.Body, q.Offset)
 		return part, err
 	}
-	return part, fmt.Errorf("the manager answers %s", resp.Status)
+	return part, fmt.Errorf("the manager responded with %s", resp.Status)
 }
 
 // contentRange parses "bytes first-last/size".
@@ -183,7 +183,7 @@ func contentRange(s string) (first, size int64, err error) {
 	span, total, ok := strings.Cut(strings.TrimPrefix(s, "bytes "), "/")
 	from, _, dashed := strings.Cut(span, "-")
 	if !ok || !dashed {
-		return 0, 0, fmt.Errorf("content range %.100q", s)
+		return 0, 0, fmt.Errorf("invalid content range %.100q", s)
 	}
 	if first, err = strconv.ParseInt(from, 10, 64); err != nil {
 		return 0, 0, err

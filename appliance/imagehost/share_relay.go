@@ -171,7 +171,7 @@ func (r *Relay) begin(ctx context.Context, from string) error {
 }
 
 func errBusy() error {
-	return errkind.Errorf(errdefs.ErrResourceExhausted, "too many blobs are on their way, try again")
+	return errkind.Errorf(errdefs.ErrResourceExhausted, "too many image transfers are in progress; try again")
 }
 
 func (r *Relay) end(from string) {
@@ -227,7 +227,7 @@ func (r *Relay) request(req *http.Request, node string, d digest.Digest) (*http.
 	}
 	if resp.StatusCode != http.StatusOK && resp.StatusCode != http.StatusPartialContent || resp.ContentLength < 0 {
 		_ = resp.Body.Close()
-		return nil, fmt.Errorf("node answers %s", resp.Status)
+		return nil, fmt.Errorf("the node responded with %s", resp.Status)
 	}
 	return resp, nil
 }
@@ -253,7 +253,7 @@ func (r *Relay) forward(w http.ResponseWriter, req *http.Request, node string, d
 	p := newPatient(w)
 	defer p.done()
 	if err := copyBlob(p, resp.Body); err != nil {
-		r.cfg.Logger.InfoContext(req.Context(), "blob broke off", "node", node, "blob", d, "err", err)
+		r.cfg.Logger.InfoContext(req.Context(), "blob transfer was interrupted", "node", node, "blob", d, "err", err)
 	}
 	return nil
 }

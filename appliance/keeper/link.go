@@ -68,7 +68,7 @@ func (l *Link) TakeOver() error {
 	_ = conn.SetReadDeadline(time.Now().Add(timeout))
 	err := send(conn, message{Kind: kindFetch})
 	if err != nil {
-		return fmt.Errorf("ask the keeper: %w", err)
+		return fmt.Errorf("query the keeper process: %w", err)
 	}
 	r := l.cfg.Resolver()
 	if names, err := loadNames(l.cfg.RunDir); err == nil {
@@ -92,7 +92,7 @@ func (l *Link) Run(ctx context.Context) error {
 	for {
 		if l.needed() {
 			if err := l.keep(ctx); err != nil {
-				l.cfg.Logger.WarnContext(ctx, "the node has no keeper", "err", err)
+				l.cfg.Logger.WarnContext(ctx, "the node has no keeper process", "err", err)
 				if err := pace.Pause(ctx, retryPause); err != nil {
 					return err
 				}
@@ -128,7 +128,7 @@ func (l *Link) keep(ctx context.Context) error {
 		return err
 	}
 	if err := end(earlier); err != nil {
-		l.cfg.Logger.WarnContext(ctx, "could not end the earlier keeper", "err", err)
+		l.cfg.Logger.WarnContext(ctx, "could not stop the previous keeper process", "err", err)
 	}
 	return l.follow(ctx, conn)
 }
@@ -169,7 +169,7 @@ func (l *Link) update(conn *net.UnixConn) error {
 	}
 	r := l.cfg.Resolver()
 	if err := saveNames(l.cfg.RunDir, r.Names()); err != nil {
-		return fmt.Errorf("save names: %w", err)
+		return fmt.Errorf("save DNS names: %w", err)
 	}
 	now := r.Servers()
 	for id, s := range now {

@@ -54,7 +54,7 @@ func end(conn *net.UnixConn) error {
 	if send(conn, message{Kind: kindEnd}) == nil { // else it has just ended by itself
 		_ = conn.SetReadDeadline(time.Now().Add(timeout))
 		if _, err := receive(conn); !errors.Is(err, io.EOF) && !errors.Is(err, syscall.ECONNRESET) {
-			return fmt.Errorf("end keeper: %w", err)
+			return fmt.Errorf("stop keeper process: %w", err)
 		}
 	}
 	return nil
@@ -64,18 +64,18 @@ func end(conn *net.UnixConn) error {
 func (l *Link) start() (*net.UnixConn, error) {
 	listener, err := listen(l.cfg.RunDir)
 	if err != nil {
-		return nil, fmt.Errorf("start keeper: %w", err)
+		return nil, fmt.Errorf("start keeper process: %w", err)
 	}
 	defer listener.Close()
 	fds, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_SEQPACKET|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
-		return nil, fmt.Errorf("start keeper: %w", err)
+		return nil, fmt.Errorf("start keeper process: %w", err)
 	}
 	theirs := os.NewFile(uintptr(fds[1]), "node")
 	defer theirs.Close()
 	conn, err := unixConn(os.NewFile(uintptr(fds[0]), "keeper"))
 	if err != nil {
-		return nil, fmt.Errorf("start keeper: %w", err)
+		return nil, fmt.Errorf("start keeper process: %w", err)
 	}
 	cmd := &exec.Cmd{
 		Path: "/proc/self/exe", Args: []string{"skep", "keeper"}, Dir: "/",
@@ -84,10 +84,10 @@ func (l *Link) start() (*net.UnixConn, error) {
 		SysProcAttr: &syscall.SysProcAttr{Setsid: true},
 	}
 	if err := cmd.Start(); err != nil {
-		return nil, errors.Join(fmt.Errorf("start keeper: %w", err), conn.Close())
+		return nil, errors.Join(fmt.Errorf("start keeper process: %w", err), conn.Close())
 	}
 	if err := l.cfg.Detach(cmd.Process.Pid); err != nil {
-		l.cfg.Logger.Warn("the keeper will end with the node's service", "err", err)
+		l.cfg.Logger.Warn("the keeper process will be killed when Skep's system service stops", "err", err)
 	}
 	go func() { _ = cmd.Wait() }() // ends with the keeper, which may outlive this process
 	return conn, nil

@@ -26,7 +26,7 @@ type frame struct {
 
 func (f *frame) check() error {
 	if (f.Line != nil) == f.End || f.Err != nil && !f.End {
-		return errors.New("frame is neither a line nor the end")
+		return errors.New("frame is neither a log line nor an end marker")
 	}
 	return nil
 }

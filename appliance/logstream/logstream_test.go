@@ -220,7 +220,7 @@ func TestTaskLogs_NeverHangsOnANodeThatIsNotThere(t *testing.T) {
 			"no session", func(w *world) { w.dial = errkind.Errorf(errdefs.ErrNotFound, "no session") }, 0,
 			[]string{"error: node host-of-there is not available: no session"},
 		},
-		{"silent", func(w *world) { w.silent = true }, 5 * time.Second, []string{"error: node host-of-there is not available: it does not answer"}},
+		{"silent", func(w *world) { w.silent = true }, 5 * time.Second, []string{"error: node host-of-there is not available: it does not respond"}},
 		{
 			"breaks off", func(w *world) { time.AfterFunc(time.Minute, w.crash) }, time.Minute,
 			[]string{"begun\n", "error: node host-of-there disconnected unexpectedly: read frame: EOF"},
@@ -282,7 +282,7 @@ func TestTaskLogs_NoticesANodeThatStopsInTheMiddle(t *testing.T) {
 			},
 		})
 		got := all(r.TaskLogs(w.t.Context(), &object.Task{ID: "x", NodeID: "there"}, logline.Query{}))
-		want := []string{"begun\n", "error: node host-of-there disconnected unexpectedly: it does not answer"}
+		want := []string{"begun\n", "error: node host-of-there disconnected unexpectedly: it does not respond"}
 		// A node that is only quiet for an hour is none that does not answer.
 		if took := time.Since(began); !slices.Equal(got, want) || took < time.Hour || took > time.Hour+10*time.Second {
 			t.Errorf("after %v got %q, want %q", took, got, want)

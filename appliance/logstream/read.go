@@ -186,8 +186,8 @@ func acknowledge(w io.Writer, size *int, n int) {
 
 var (
 	// errUnavailable is the kind of errors because of which a follower waits for the node.
-	errUnavailable = fmt.Errorf("the node is not there: %w", errdefs.ErrUnavailable)
-	errSilent      = errors.New("it does not answer")
+	errUnavailable = fmt.Errorf("the node is unavailable: %w", errdefs.ErrUnavailable)
+	errSilent      = errors.New("it does not respond")
 )
 
 // request requests a log, and returns the connection with a reader for its frames. The
@@ -198,7 +198,7 @@ func (r *Reader) request(ctx context.Context, task *object.Task, q logline.Query
 	}
 	query, err := formatQuery(q)
 	if err != nil {
-		return nil, nil, fmt.Errorf("encode query of a log: %w", err)
+		return nil, nil, fmt.Errorf("encode log query: %w", err)
 	}
 	path := "/tasks/" + task.ID + "/logs?" + url.Values{"query": {query}}.Encode()
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://node"+path, nil)
@@ -239,7 +239,7 @@ func responseError(resp *http.Response) error {
 		err = object.Decode(b, why)
 	}
 	if err != nil || why.Text == "" {
-		return fmt.Errorf("node answers %s", resp.Status)
+		return fmt.Errorf("the node responded with %s", resp.Status)
 	}
 	return why.Err()
 }

@@ -67,7 +67,7 @@ func (s *Server) Route(mux *http.ServeMux) {
 	mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) {
 		q, err := parseQuery(r.URL.Query().Get("query"))
 		if err != nil {
-			control.Refuse(w, errkind.Errorf(errdefs.ErrInvalidArgument, "query of a log: %v", err))
+			control.Refuse(w, errkind.Errorf(errdefs.ErrInvalidArgument, "invalid log query: %v", err))
 			return
 		}
 		select {
@@ -78,7 +78,7 @@ func (s *Server) Route(mux *http.ServeMux) {
 		}
 		defer func() { <-s.slots }()
 		if err := s.serve(w, r, q); err != nil && r.Context().Err() == nil {
-			s.logger.DebugContext(r.Context(), "broke off log", "task", r.PathValue("id"), "err", err)
+			s.logger.DebugContext(r.Context(), "log stream was interrupted", "task", r.PathValue("id"), "err", err)
 		}
 	})
 }

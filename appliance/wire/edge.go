@@ -47,13 +47,13 @@ type Address struct {
 func (f *EdgeFact) check(gone bool) error {
 	switch {
 	case f.ID == "":
-		return errors.New("fact has no ID")
+		return errors.New("proxy configuration item has no ID")
 	case gone:
 		return checkDeletion(f, &EdgeFact{ID: f.ID})
 	case f.Address != nil && invalid(f.Address.Address):
-		return fmt.Errorf("floating address %v", f.Address.Address)
+		return fmt.Errorf("invalid floating IP %v", f.Address.Address)
 	case f.Bound != nil && slices.ContainsFunc(f.Bound.Ports, func(b labelspec.Binding) bool { return !b.Address.IsValid() || b.Port == 0 }):
-		return fmt.Errorf("bound ports %v", f.Bound.Ports)
+		return fmt.Errorf("invalid bound ports %v", f.Bound.Ports)
 	}
 	set := 0
 	for _, field := range reflect.ValueOf(f).Elem().Fields() {
@@ -62,7 +62,7 @@ func (f *EdgeFact) check(gone bool) error {
 		}
 	}
 	if set != 1 {
-		return fmt.Errorf("fact %q does not have exactly one part", f.ID)
+		return fmt.Errorf("proxy configuration item %q does not have exactly one part", f.ID)
 	}
 	return nil
 }

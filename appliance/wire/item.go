@@ -111,7 +111,7 @@ func (n *Network) check(gone bool) error {
 	}
 	for _, s := range n.Subnets {
 		if !s.Prefix.IsValid() || s.Gateway.IsValid() && !s.Prefix.Contains(s.Gateway) {
-			return fmt.Errorf("network %q: subnet %v with gateway %v", n.ID, s.Prefix, s.Gateway)
+			return fmt.Errorf("network %q: invalid subnet %v with gateway %v", n.ID, s.Prefix, s.Gateway)
 		}
 	}
 	return nil
@@ -124,9 +124,9 @@ func (s *NetworkService) check(gone bool) error {
 	case gone:
 		return checkDeletion(s, &NetworkService{Network: s.Network, ID: s.ID})
 	case slices.ContainsFunc(s.VIPs, invalid):
-		return fmt.Errorf("service %q: VIPs %v", s.ID, s.VIPs)
+		return fmt.Errorf("service %q: invalid VIPs %v", s.ID, s.VIPs)
 	case s.Source != "" && s.Source != labelspec.SourcePreserve && s.Source != labelspec.SourceSNAT:
-		return fmt.Errorf("service %q: source %q", s.ID, s.Source)
+		return fmt.Errorf("service %q: invalid source %q", s.ID, s.Source)
 	}
 	return nil
 }
@@ -138,9 +138,9 @@ func (e *Endpoint) check(gone bool) error {
 	case gone:
 		return checkDeletion(e, &Endpoint{Network: e.Network, ID: e.ID})
 	case len(e.Addresses) == 0 || slices.ContainsFunc(e.Addresses, invalid):
-		return fmt.Errorf("endpoint %q: addresses %v", e.ID, e.Addresses)
+		return fmt.Errorf("endpoint %q: invalid addresses %v", e.ID, e.Addresses)
 	case e.State != EndpointPrepared && e.State != EndpointActive && e.State != EndpointDraining:
-		return fmt.Errorf("endpoint %q: state %q", e.ID, e.State)
+		return fmt.Errorf("endpoint %q: invalid state %q", e.ID, e.State)
 	}
 	return nil
 }
@@ -152,9 +152,9 @@ func (h *Host) check(gone bool) error {
 	case gone:
 		return checkDeletion(h, &Host{ID: h.ID})
 	case h.Slot < 0 || h.Slot > MaxSlot || h.Address.IsValid() && invalid(h.Address):
-		return fmt.Errorf("host %q: slot %d, address %v", h.ID, h.Slot, h.Address)
+		return fmt.Errorf("host %q: invalid slot %d or address %v", h.ID, h.Slot, h.Address)
 	case h.Tunnel.Key != "" && !tunnel.IsKey(h.Tunnel.Key):
-		return fmt.Errorf("host %q: WireGuard key %q", h.ID, h.Tunnel.Key)
+		return fmt.Errorf("host %q: invalid WireGuard key %q", h.ID, h.Tunnel.Key)
 	}
 	return nil
 }

@@ -30,7 +30,7 @@ func (m *Message) Prune() error {
 	case m.Nodes != nil:
 		return keep(&m.Nodes.Items, func(p *Peer) error {
 			if a, err := netip.ParseAddr(p.Addr); p.NodeID == "" || err != nil || a.IsUnspecified() {
-				return fmt.Errorf("node %q is not at %q", p.NodeID, p.Addr)
+				return fmt.Errorf("node %q has the invalid address %q", p.NodeID, p.Addr)
 			}
 			return nil
 		})
@@ -64,7 +64,7 @@ func pruneNode(d *swarm.NodeDescription, m **Replica, dataPath *string) error {
 		}
 	}
 	if a, err := netip.ParseAddr(*dataPath); *dataPath != "" && (err != nil || a.IsUnspecified() || a.IsMulticast()) {
-		errs = append(errs, fmt.Errorf("data path %q is no address of one machine", shorten(*dataPath)))
+		errs = append(errs, fmt.Errorf("data path address %q is not a unicast address", shorten(*dataPath)))
 		*dataPath = ""
 	}
 	return errors.Join(errs...)
@@ -116,7 +116,7 @@ func (s *Swarm) prune() error {
 		}),
 		keep(&s.GossipKeys, func(k *[]byte) error {
 			if n := len(*k); n != 16 && n != 24 && n != 32 {
-				return fmt.Errorf("a key of the gossip has %d bytes", n)
+				return fmt.Errorf("a gossip key has the invalid length of %d bytes", n)
 			}
 			return nil
 		}),
@@ -141,7 +141,7 @@ func (s *Swarm) prune() error {
 // check rejects keys that kernels do not accept.
 func (p *IPsecPair) check() error {
 	if p.Node == "" || invalid(p.Address) {
-		return fmt.Errorf("keys for node %q at %v", p.Node, p.Address)
+		return fmt.Errorf("invalid keys for node %q at %v", p.Node, p.Address)
 	}
 	all := p.In
 	if p.Out != nil {

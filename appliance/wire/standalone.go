@@ -60,11 +60,11 @@ func (r *AttachmentRequest) Check() error {
 	}
 	switch {
 	case !consists(r.ID, idLength, "0123456789abcdefghijklmnopqrstuvwxyz"):
-		return bad("%.40q is no ID", r.ID)
+		return bad("%.40q is not a valid ID", r.ID)
 	case !consists(r.ContainerID, hexID, "0123456789abcdef"):
-		return bad("%.80q is no container", r.ContainerID)
+		return bad("%.80q is not a valid container ID", r.ContainerID)
 	case r.Network == "" || len(r.Network) > maxName:
-		return bad("%.80q is no network", r.Network)
+		return bad("%.80q is not a valid network name or ID", r.Network)
 	case len(r.Aliases) > maxAliases:
 		return bad("%d aliases, more than %d", len(r.Aliases), maxAliases)
 	case len(r.Wanted) > 2:
@@ -77,7 +77,7 @@ func (r *AttachmentRequest) Check() error {
 	}
 	for i, a := range r.Wanted {
 		if !a.IsValid() || a.Is4In6() || a.Zone() != "" || i > 0 && a.Is4() == r.Wanted[0].Is4() {
-			return bad("%s is not an address that it can have", a)
+			return bad("%s is not a valid address for a container", a)
 		}
 	}
 	return nil
@@ -90,11 +90,11 @@ func consists(s string, length int, of string) bool {
 // checkName rejects names that cannot be looked up by DNS.
 func checkName(name string) error {
 	if name == "" || len(name) > maxName {
-		return fmt.Errorf("%.80q is no name", name)
+		return fmt.Errorf("%.80q is not a valid name", name)
 	}
 	for _, c := range []byte(name) {
 		if c <= ' ' || c == 0x7f {
-			return fmt.Errorf("%.80q is no name", name)
+			return fmt.Errorf("%.80q is not a valid name", name)
 		}
 	}
 	return nil

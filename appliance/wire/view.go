@@ -121,11 +121,11 @@ func (v *View) Apply(p *Networks) (*NetworkView, error) {
 		}
 	}
 	if d := v.set; d.first.Complete != p.Complete || d.first.Version != p.Version {
-		return nil, fmt.Errorf("networks of version %d end before they are whole", d.first.Version)
+		return nil, fmt.Errorf("network update %d is incomplete", d.first.Version)
 	}
 	for i := range p.Items {
 		if err := v.set.item(&p.Items[i]); err != nil && len(v.refused) < maxRefused {
-			v.refused = append(v.refused, fmt.Errorf("networks of version %d: %w", p.Version, err))
+			v.refused = append(v.refused, fmt.Errorf("network update %d: %w", p.Version, err))
 		}
 	}
 	if p.More {
@@ -151,9 +151,9 @@ func (v *View) begin(p *Networks) error {
 	case p.Complete:
 		d.view.Hosts, d.view.Networks, d.hosts = map[string]Host{}, map[string]*NetworkMembers{}, true
 	case !v.begun:
-		return errors.New("networks do not begin with a complete set")
+		return errors.New("the first network update is not a complete set")
 	case p.Version <= v.now.Version:
-		return fmt.Errorf("networks of version %d follow those of version %d", p.Version, v.now.Version)
+		return fmt.Errorf("network update %d is out of order after update %d", p.Version, v.now.Version)
 	default:
 		d.view.Hosts, d.view.Networks, d.view.Edge = v.now.Hosts, maps.Clone(v.now.Networks), v.now.Edge
 	}

@@ -130,10 +130,10 @@ func TestView_RefusesWhatNoManagerSays(t *testing.T) {
 		parts []*wire.Networks
 		want  string
 	}{
-		{"changes first", []*wire.Networks{change(7)}, "do not begin with a complete set"},
-		{"changes of the past", []*wire.Networks{whole, change(7)}, "version 7 follow those of version 7"},
-		{"a torn set", []*wire.Networks{part, change(7)}, "end before they are whole"},
-		{"two versions in a set", []*wire.Networks{part, complete(8)}, "end before they are whole"},
+		{"changes first", []*wire.Networks{change(7)}, "the first network update is not a complete set"},
+		{"changes of the past", []*wire.Networks{whole, change(7)}, "update 7 is out of order after update 7"},
+		{"a torn set", []*wire.Networks{part, change(7)}, "is incomplete"},
+		{"two versions in a set", []*wire.Networks{part, complete(8)}, "is incomplete"},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			v := wire.NewView(nil)

@@ -65,7 +65,7 @@ func (j *job) readDockerfileIn(root *rootfs.Root, name string) ([]byte, error) {
 	text, err := readText(root, name)
 	switch {
 	case errors.Is(err, fs.ErrNotExist) && isLink(root, name):
-		return nil, invalid("%s is a link to a missing file or one outside its folder: name that file with --file", name)
+		return nil, invalid("%s is a symbolic link to a missing file or to a file outside its directory; specify the real file with --file", name)
 	case errors.Is(err, fs.ErrNotExist):
 		return nil, invalid("Cannot locate specified Dockerfile: %s", name)
 	case err == nil && len(text) == 0:

@@ -145,7 +145,7 @@ func (s *stage) placeEach(root *rootfs.Root, t transfer, sources []source, o roo
 	for i, src := range sources {
 		intoDir := strings.HasSuffix(t.DestPath, "/") || path.Base(t.DestPath) == "." || root.IsDir(dest)
 		if !intoDir && i == 1 {
-			s.warn("%s is no directory, so each file replaces the one before: end it with a / to keep all", t.DestPath)
+			s.warn("the destination %s is not a directory, so each file overwrites the previous one; end it with a / to keep all files", t.DestPath)
 		}
 		if err := place(root, src.edited(chmod), dest, intoDir, o); err != nil {
 			return err
@@ -160,7 +160,7 @@ func (s *stage) placeEach(root *rootfs.Root, t transfer, sources []source, o roo
 func (s *stage) linkParents(root *rootfs.Root, dest, chown string, owner *rootfs.Owner) error {
 	isNumeric := owner != nil && strings.Trim(chown, "0123456789:") == ""
 	if owner != nil && !isNumeric {
-		s.warn("--link has no effect with a name in --chown: give numbers")
+		s.warn("--link has no effect with a user or group name in --chown; use numeric IDs")
 	}
 	for dir := dest; dir != "/"; dir = path.Dir(dir) {
 		switch {
@@ -219,7 +219,7 @@ func (j *job) lookupOwner(root *rootfs.Root, text string) *rootfs.Owner {
 	if found, err := root.LookupOwner(user); err == nil {
 		owner = found
 	} else {
-		j.warn("the files belong to root: %v", err)
+		j.warn("cannot resolve the user in --chown, so the files will belong to root: %v", err)
 	}
 	if _, err := strconv.Atoi(user); err == nil {
 		owner.GID = owner.UID
@@ -230,7 +230,7 @@ func (j *job) lookupOwner(root *rootfs.Root, text string) *rootfs.Owner {
 	if found, err := root.LookupOwner("0:" + group); err == nil {
 		owner.GID = found.GID
 	} else {
-		j.warn("the files belong to the group %d: %v", owner.GID, err)
+		j.warn("cannot resolve the group in --chown, so the files will belong to group %d: %v", owner.GID, err)
 	}
 	return owner
 }

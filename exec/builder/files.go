@@ -140,7 +140,7 @@ func (f *files) readIgnored(root *rootfs.Root, name string) error {
 	text, err := readText(root, name)
 	switch {
 	case errors.Is(err, fs.ErrNotExist) && isLink(root, name): // without its patterns, the image would get excluded files
-		return invalid("%s is a link to a missing file or one outside its folder, which buildx does not send: replace it by a copy", name)
+		return invalid("%s is a symbolic link to a missing file or to a file outside its directory, which buildx does not send; replace the link with a copy of the file", name)
 	case errors.Is(err, fs.ErrNotExist):
 		return nil
 	case err != nil:

@@ -41,7 +41,7 @@ func (j *job) openImage(ctx context.Context, ref string) (*images.Draft, error) 
 	d, err := j.work.Open(ctx, ref)
 	if errdefs.IsNotFound(err) || err == nil && (j.req.Pull || foreign(d)) {
 		if err = j.pull(ctx, ref); err != nil {
-			return nil, fmt.Errorf("pull %s, which is no stage or context of the build: %w", ref, err)
+			return nil, fmt.Errorf("cannot pull %s (no build stage or build context has that name): %w", ref, err)
 		}
 		d, err = j.work.Open(ctx, ref)
 	}
@@ -102,7 +102,7 @@ func (j *job) withFiles(ctx context.Context, from string, paths []string, f func
 	}
 	switch i := j.plan.find(from); {
 	case strings.Contains(from, "$"):
-		return invalid("--from=%s takes no variables: add a stage 'FROM %[1]s AS name', and use its name", from)
+		return invalid("--from=%s does not support variables: add a stage 'FROM %[1]s AS name', and use its name", from)
 	case named.files != nil:
 		root, err := j.open(ctx, named.files, paths)
 		if err != nil {

@@ -36,7 +36,7 @@ func (all namedContexts) newName(given string) (string, error) {
 		return "", invalid("invalid name of a build context %q: %w", given, err)
 	}
 	if _, twice := all[name]; twice {
-		return "", invalid("the build context %s is given twice", name)
+		return "", invalid("the build context %s is specified twice", name)
 	}
 	return name, nil
 }
@@ -85,7 +85,7 @@ func (j *job) readInputs(ctx context.Context) error {
 		case buildspec.FilesContext, buildspec.ImageContext, buildspec.URLContext:
 			err = j.addContext(ctx, in)
 		default:
-			err = invalid("unknown kind of input %.40q: the command line is newer than the node", in.Kind)
+			err = invalid("unknown kind of build input %.40q: the client is newer than the node; update Skep on the node", in.Kind)
 		}
 		if err != nil {
 			return err

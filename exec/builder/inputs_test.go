@@ -71,13 +71,13 @@ func TestBuild_RefusesBadInputs(t *testing.T) {
 	whole := body(buildspec.Input{Kind: buildspec.MainContext, Data: oneFile("Dockerfile", "FROM scratch\nUSER a")})
 	b := newFixture(t)
 	for want, sent := range map[string][]byte{
-		"secret a is larger than": body(input(buildspec.Secret, "a", strings.Repeat("x", buildspec.MaxSecret+1))),
-		"more than 100 secrets":   body(slices.Repeat([]buildspec.Input{input(buildspec.Secret, "a", "")}, 102)...),
-		"is given twice":          body(input(buildspec.FilesContext, "a", ""), input(buildspec.FilesContext, "a:latest", "")),
-		"invalid name":            body(input(buildspec.FilesContext, "../a", "")),
-		"unknown kind of input":   body(input("ssh", "a", "")),
-		"read the inputs":         []byte("no parts"),
-		"EOF":                     whole[:len(whole)-100],
+		"secret a is larger than":     body(input(buildspec.Secret, "a", strings.Repeat("x", buildspec.MaxSecret+1))),
+		"more than 100 secrets":       body(slices.Repeat([]buildspec.Input{input(buildspec.Secret, "a", "")}, 102)...),
+		"is specified twice":          body(input(buildspec.FilesContext, "a", ""), input(buildspec.FilesContext, "a:latest", "")),
+		"invalid name":                body(input(buildspec.FilesContext, "../a", "")),
+		"unknown kind of build input": body(input("ssh", "a", "")),
+		"read the inputs":             []byte("no parts"),
+		"EOF":                         whole[:len(whole)-100],
 	} {
 		_, err := b.Build(t.Context(), buildspec.Build{Inputs: buildspec.ReadInputs(bytes.NewReader(sent))}, func(buildspec.Event) {})
 		if err == nil || !strings.Contains(err.Error(), want) {

@@ -67,11 +67,11 @@ func (b *Builder) Build(ctx context.Context, req buildspec.Build, progress func(
 	}
 	defer j.warnOfUnusedInputs()
 	if j.plan.wantsChecks {
-		j.warn("# check has no effect: the node's builder runs no checks. %s", buildspec.UseBuildKit)
+		j.warn("the '# check' directive has no effect: the node's builder does not run build checks. %s", buildspec.UseBuildKit)
 	}
 	last, err := j.buildStages(ctx)
 	if j.mounts.needsRefill {
-		j.warn("a cache mount was emptied after earlier steps had filled it, so these run again")
+		j.warn("a cache mount was emptied after earlier steps had filled it, so those steps will run again")
 		j.plan, _ = newPlan(j.dockerfile, &j.req, j.contexts) // as before; executing an instruction changes it
 		j.step = 0
 		clear(j.built)
@@ -105,10 +105,10 @@ func (j *job) buildStages(ctx context.Context) (last *stage, err error) {
 // prepare reads the inputs and the Dockerfile, and opens the images of --cache-from.
 func (j *job) prepare(ctx context.Context) (err error) {
 	if err = os.MkdirAll(j.empty(), 0o700); err != nil {
-		return fmt.Errorf("begin build: %w", err)
+		return fmt.Errorf("start build: %w", err)
 	}
 	if j.dir, err = os.MkdirTemp(j.tmp(), "build-"); err != nil {
-		return fmt.Errorf("begin build: %w", err)
+		return fmt.Errorf("start build: %w", err)
 	}
 	if _, j.context.root, err = j.newRoot(); err != nil {
 		return err
@@ -136,7 +136,7 @@ func (j *job) prepare(ctx context.Context) (err error) {
 		if d, err := j.work.Open(ctx, ref); err == nil {
 			j.cacheFrom = append(j.cacheFrom, d)
 		} else {
-			j.warn("--cache-from takes images of this node: %v", err)
+			j.warn("--cache-from supports only images that are on this node: %v", err)
 		}
 	}
 	return nil

@@ -47,7 +47,7 @@ func (j *job) addLayerWithinRoom(ctx context.Context, write func(io.Writer) erro
 		return l, err
 	}
 	j.mounts.emptied = true
-	j.warn("the disk is short of room, so this step runs again with empty cache mounts")
+	j.warn("the node is low on disk space, so this step runs again with empty cache mounts")
 	for key, r := range j.mounts.large {
 		if err = j.cache.removeWhenUnused(ctx, key, r); err != nil {
 			return l, err

@@ -25,10 +25,10 @@ func (s *stage) checkMounts(ctx context.Context, mounts []*instructions.Mount) (
 		case m.Type == instructions.MountTypeSSH && s.req.Session != nil && s.req.Session.Client.HasAgent(ctx, cmp.Or(m.CacheID, "default")):
 			err = needsBuildKit("--ssh")
 		case m.Type == instructions.MountTypeSSH:
-			s.warn("RUN --mount=type=ssh: the node's builder forwards no agent")
+			s.warn("RUN --mount=type=ssh: the node's builder does not support SSH agent forwarding")
 		case m.Type == instructions.MountTypeSecret:
 		case s.absolute(m.Target) == "/":
-			err = invalid("RUN --mount needs a target other than /: give it one, or set WORKDIR")
+			err = invalid("RUN --mount needs a target other than /: specify a target, or set WORKDIR")
 		}
 		if err != nil {
 			return err
@@ -73,7 +73,7 @@ func pointlessOption(m *instructions.Mount) string {
 	case isSecret && !m.ReadOnly:
 		return "rw"
 	case m.From != "" && cmp.Or(m.UID, m.GID, m.Mode) != nil:
-		return "with from, an owner or mode"
+		return "an owner or mode together with 'from'"
 	}
 	return ""
 }

@@ -35,7 +35,7 @@ func (r *results) open(id string, w *images.Workspace) (*images.Draft, error) {
 			return d, nil
 		}
 	}
-	return nil, invalid("the result of another build has been pruned meanwhile: build again")
+	return nil, invalid("the result of another build that this build uses has been pruned; run the build again")
 }
 
 // holdLayers holds all layers of d in w. It returns false if one has been removed.

@@ -42,12 +42,12 @@ func (s *stage) secretsOf(ctx context.Context, mounts []*instructions.Mount) (al
 		}
 		data, given := s.secrets[id]
 		if !given && m.Required {
-			return all, invalid("secret %s: not found; give it with --secret id=%[1]s,src=FILE", id)
+			return all, invalid("secret %s: not found; specify it with --secret id=%[1]s,src=FILE", id)
 		}
 		all.given = all.given || given
 		if m.Env != nil {
 			if bytes.IndexByte(data, 0) >= 0 {
-				return all, invalid("secret %s has a zero byte, which no variable can have: mount it as a file", id)
+				return all, invalid("secret %s contains a NUL byte, which an environment variable cannot hold; mount it as a file", id)
 			}
 			all.env = append(all.env, cmp.Or(*m.Env, id)+"="+string(data))
 		}

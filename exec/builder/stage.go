@@ -74,7 +74,7 @@ func (j *job) locate(at []parser.Range, err error) error {
 func (s *stage) begin(ctx context.Context, i int) (err error) {
 	from := s.plan.stages[i]
 	if from.BaseName == "" {
-		return invalid("the name after FROM is empty: give its ARG a value, before the first FROM")
+		return invalid("the image name after FROM is empty; set its ARG to a value before the first FROM")
 	}
 	if err = checkPlatform(from.Platform); err != nil {
 		return err

@@ -23,12 +23,12 @@ func (f Files) Find(requests []container.DeviceRequest) ([]string, error) {
 	}
 	text := fmt.Sprintf("the container needs %s, but the CDI files in %s", missing, strings.Join(f.dirs, " and "))
 	if len(f.Names) == 0 {
-		text += " have no devices: write one with the vendor's tool, such as nvidia-ctk cdi generate"
+		text += " have no devices; create a CDI file with the vendor's tool, such as 'nvidia-ctk cdi generate'"
 	} else {
 		text += " have only " + strings.Join(f.Names[:min(len(f.Names), mostNames)], ", ")
 	}
 	if len(f.Names) > mostNames {
-		text += " and others that docker info lists"
+		text += " and others that 'docker info' lists"
 	}
 	parts := []string{text}
 	for _, path := range slices.Sorted(maps.Keys(f.Broken)) {

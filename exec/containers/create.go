@@ -161,7 +161,7 @@ func (e *Engine) hold(ctx context.Context, r *record.Container, name string) err
 		return err
 	}
 	return errkind.Errorf(errdefs.ErrPermissionDenied, "access denied: volume %s has mount options on this node, which give access to the host, "+
-		"and an operator wrote this service. Use another volume, or ask an admin to update the service with --force", name)
+		"and the service was created or updated by a user with the operator role. Use another volume, or ask an admin to update the service with --force", name)
 }
 
 // forget releases a container's name and volumes and removes its directory.

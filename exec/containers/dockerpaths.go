@@ -32,7 +32,7 @@ func checkDockerPaths(node dockerpath.Node, h *container.HostConfig) error {
 	}
 	for _, source := range sources {
 		if node.Lacks(source) {
-			return invalid("cannot mount %s: this node has no Docker, so it would be an empty folder. %s", source, dockerpath.Advice(source))
+			return invalid("cannot mount %s: Docker is not installed on this node, so the mount would be an empty directory. %s", source, dockerpath.Advice(source))
 		}
 	}
 	return nil

@@ -194,7 +194,7 @@ func Open(ctx context.Context, cfg Config) (*Engine, error) {
 	}
 	var err error
 	if e.shims.Cgroups, err = procs.FindShims(cfg.CgroupParent, filepath.Dir(filepath.Dir(cfg.Exe))); err != nil {
-		cfg.Logger.WarnContext(ctx, "containers end with the node's service", "err", err)
+		cfg.Logger.WarnContext(ctx, "containers will be killed when Skep's system service stops", "err", err)
 	}
 	if err := e.load(ctx); err != nil {
 		return nil, fmt.Errorf("open containers: %w", err)

@@ -16,7 +16,7 @@ import (
 // file. A container is fenced if its shim watches that file, and kills the container when the deadline passes.
 
 // fencedText is the error of a container that its shim has killed at the end of a lease.
-const fencedText = "its disk has failed, or its node could reach neither the leader nor the standby of its volume, which may have failed over"
+const fencedText = "the container was killed to protect its volume: the disk has failed, or the node could reach neither the leader nor the volume's standby, so the volume may have failed over"
 
 // deadlinesOf returns the paths of the deadline files for the swarm's volumes that a container writes to. fileOf returns
 // the path for one volume, and may be nil.
@@ -45,7 +45,7 @@ func (e *Engine) Fence(ctx context.Context, volume string) error {
 		// A shim was given only the deadline files of those volumes that were the swarm's when its container was made.
 		lacksDeadline := err == nil && !hasGrant(c, volume)
 		if errors.Is(err, shim.ErrNoFence) || lacksDeadline {
-			return fmt.Errorf("container %.12s was started by an earlier version of Skep, or before the volume was adopted: restart it once, as with docker service update --force", c.id)
+			return fmt.Errorf("container %.12s was started by an older version of Skep, or before the volume was adopted; restart it once, for example with 'docker service update --force'", c.id)
 		}
 		if err != nil {
 			return fmt.Errorf("fence container %.12s: %w", c.id, err)

@@ -46,7 +46,7 @@ func endpointFields() []field {
 		field{path + "DriverOpts", bridge(`"DriverOpts":{"com.docker.network.endpoint.sysctls":"net.core.somaxconn=1"}`), refused("is not of the form")},
 		field{path + "Links", bridge(`"Links":["db"]`), refused("could not get container for db")},
 		field{path + "Links", front(`"Links":["db:sql"]`), asks(`"Links":{"sql":"db"}`)},
-		field{path + "MacAddress", front(`"MacAddress":"02:42:ac:11:00:02"`), warned("02:42:ac:11:00:02 was not used on network front")})
+		field{path + "MacAddress", front(`"MacAddress":"02:42:ac:11:00:02"`), warned("02:42:ac:11:00:02 was ignored on network front")})
 	for name, set := range map[string]string{
 		"DNSNames": `["x"]`, "EndpointID": `"x"`, "Gateway": `"10.0.1.1"`, "GlobalIPv6Address": `"fd00::9"`, "GlobalIPv6PrefixLen": `64`,
 		"IPAddress": `"10.0.1.9"`, "IPPrefixLen": `24`, "IPv6Gateway": `"fd00::1"`, "NetworkID": `"x"`,

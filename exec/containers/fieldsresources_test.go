@@ -58,7 +58,7 @@ func resourceFields() []field {
 		{"HostConfig.DeviceRequests[].Count", `{"HostConfig":{"DeviceRequests":[{"Count":1}]}}`, refused("needs a GPU")},
 		{"HostConfig.DeviceRequests[].DeviceIDs", `{"HostConfig":{"DeviceRequests":[{"DeviceIDs":["0"]}]}}`, shownBy("TestRun_DeviceRequests")},
 		{"HostConfig.DeviceRequests[].Driver", `{"HostConfig":{"DeviceRequests":[{"Driver":"acme"}]}}`, shownBy("TestRun_DeviceRequests")},
-		{"HostConfig.DeviceRequests[].Options", `{"HostConfig":{"DeviceRequests":[{"Options":{"a":"b"}}]}}`, refused("takes no options")},
+		{"HostConfig.DeviceRequests[].Options", `{"HostConfig":{"DeviceRequests":[{"Options":{"a":"b"}}]}}`, refused("does not accept options")},
 		{"HostConfig.Devices[].CgroupPermissions", `{"HostConfig":{"Devices":[{"CgroupPermissions":"r"}]}}`, shownBy("TestRun_Devices")},
 		{"HostConfig.Devices[].PathInContainer", `{"HostConfig":{"Devices":[{"PathInContainer":"/dev/x"}]}}`, shownBy("TestRun_Devices")},
 		{"HostConfig.Devices[].PathOnHost", `{"HostConfig":{"Devices":[{"PathOnHost":"/dev/null"}]}}`, shownBy("TestRun_Devices")},

@@ -111,7 +111,7 @@ func (c *instance) holdFrozen(table *procs.Table) (thaw func() error, err error)
 		}
 		if !table.Holds(c.id) {
 			c.meltLocked(table)
-			return errkind.Errorf(errdefs.ErrConflict, "container %.12s was thawed during the snapshot, because the node hung", c.id)
+			return errkind.Errorf(errdefs.ErrConflict, "container %.12s was unfrozen during the snapshot, because the node stopped responding", c.id)
 		}
 		if f.holds--; f.holds == 0 {
 			c.meltLocked(table)

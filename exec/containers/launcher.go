@@ -51,7 +51,7 @@ func (la *launcher) launch(ctx context.Context, c *instance) (*shim.Process, err
 		return nil, err
 	}
 	if err = la.nets.WriteNames(&r, at); err != nil {
-		return nil, fmt.Errorf("write names: %w", err)
+		return nil, fmt.Errorf("write hosts, hostname and resolv.conf: %w", err)
 	}
 	spec, binds, err := la.jobs.StartSpec(&r, at.Namespace)
 	if err != nil {
@@ -59,7 +59,7 @@ func (la *launcher) launch(ctx context.Context, c *instance) (*shim.Process, err
 	}
 	// The runtime refuses a cgroup with processes, such as those of an earlier start.
 	if err = la.procs.Kill(ctx, c.id); err != nil {
-		return nil, fmt.Errorf("end what is left of an earlier run: %w", err)
+		return nil, fmt.Errorf("kill leftover processes of the previous run: %w", err)
 	}
 	run := la.dirs.RunDir(c.id)
 	if err = errors.Join(os.RemoveAll(run), os.MkdirAll(filepath.Join(run, "files"), 0o711), la.procs.SaveCgroupParent(&r),

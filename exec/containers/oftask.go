@@ -39,8 +39,8 @@ func mayUserStart(c *instance) error {
 		return nil
 	}
 	r := c.Record()
-	return refuseForTask(&r, "and only the swarm starts tasks: docker service ps shows whether another has taken its place, and docker service update --force "+
-		r.Config.Labels[labelServiceName]+" starts new ones")
+	return refuseForTask(&r, "and only the swarm can start tasks; run 'docker service ps' to see whether the task was replaced, or 'docker service update --force "+
+		r.Config.Labels[labelServiceName]+"' to start new tasks")
 }
 
 // InspectAtRest is like [Engine.Inspect], but waits until no start, stop or restart of the container is in progress. A

@@ -141,7 +141,7 @@ func (e *Engine) Rename(ctx context.Context, ref, name string) error {
 		return err
 	}
 	r := c.Record()
-	if err := refuseForTask(&r, "which finds it by its name"); err != nil {
+	if err := refuseForTask(&r, "and cannot be renamed because the task finds its container by name"); err != nil {
 		return err
 	}
 	if r.Name == name {

@@ -75,7 +75,7 @@ func (rw *rewirer) rewire(ctx context.Context, ref string, change func(*instance
 	case c.isRemoved():
 		return errkind.Errorf(errdefs.ErrNotFound, "No such container: %s", ref)
 	case len(old.Extra.Overlays) > 0:
-		return errkind.Errorf(errdefs.ErrConflict, "container %s is a service's; change the networks of the service", old.Name)
+		return errkind.Errorf(errdefs.ErrConflict, "container %s belongs to a service; change the service's networks instead", old.Name)
 	}
 	r := old
 	if err = change(c, &r); err != nil {

@@ -289,7 +289,7 @@ func TestRun_VolumeThatIsABind(t *testing.T) {
 		want string
 	}{
 		{map[string]string{"type": "none", "o": "bind,ro", "device": share + "/nope"}, share + "/nope (type none, options bind,ro): no such file or directory"},
-		{map[string]string{"type": "farfs", "device": "share"}, `share (type farfs): the kernel has no file system "farfs": no such device`},
+		{map[string]string{"type": "farfs", "device": "share"}, `share (type farfs): the kernel does not support the file system "farfs": no such device`},
 	} {
 		r = request("out", "never")
 		r.HostConfig.Mounts = volumeOf("gone-"+tt.opts["type"], false, tt.opts)

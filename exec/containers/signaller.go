@@ -42,7 +42,7 @@ func (sg *signaller) waitKilled(c *instance) error {
 		ended, err = wait()
 	}
 	if err == nil && !ended {
-		err = fmt.Errorf("it was killed and did not end in %v: %s", procs.KillGrace, procs.Describe([]int{c.Status().Pid}))
+		err = fmt.Errorf("the container did not exit within %v after SIGKILL: %s", procs.KillGrace, procs.Describe([]int{c.Status().Pid}))
 	}
 	return err
 }

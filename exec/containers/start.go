@@ -111,7 +111,7 @@ func (e *Engine) start(ctx context.Context, c *instance) error {
 		c.resetHealthLocked()
 	})
 	if err := e.store.SaveState(c.id, &s); err != nil {
-		e.cfg.Logger.WarnContext(ctx, "could not save the start of a container", "container", c.id[:12], "err", err)
+		e.cfg.Logger.WarnContext(ctx, "could not record that a container started", "container", c.id[:12], "err", err)
 	}
 	if e.cfg.Started != nil {
 		e.cfg.Started()
@@ -144,7 +144,7 @@ func (e *Engine) notStarted(ctx context.Context, c *instance, cause error) error
 		s.FinishedAt = time.Now().UTC()
 	})
 	if err := e.store.SaveState(c.id, &s); err != nil {
-		e.cfg.Logger.WarnContext(ctx, "could not save a failed start", "container", c.id[:12], "err", err)
+		e.cfg.Logger.WarnContext(ctx, "could not record that a container failed to start", "container", c.id[:12], "err", err)
 	}
 	if c.Record().Host.AutoRemove {
 		// The client gets the cause of the failed start. A container that cannot be

@@ -101,7 +101,7 @@ func (e *Engine) ended(ctx context.Context, c *instance) {
 		e.noteExit(c, next)
 	}
 	if err := e.store.SaveState(c.id, &next); err != nil {
-		e.cfg.Logger.WarnContext(ctx, "could not save the end of a container", "container", c.id[:12], "err", err)
+		e.cfg.Logger.WarnContext(ctx, "could not record that a container exited", "container", c.id[:12], "err", err)
 	}
 	c.ending.Lock()
 	if hasNewKills {
@@ -137,7 +137,7 @@ func (e *Engine) autoRemove(ctx context.Context, c *instance) {
 	}
 	defer c.unlock()
 	if err := e.remove(ctx, c, true); err != nil {
-		e.cfg.Logger.ErrorContext(ctx, "could not remove a container that ended", "container", c.id[:12], "err", err)
+		e.cfg.Logger.ErrorContext(ctx, "could not remove a container that exited", "container", c.id[:12], "err", err)
 	}
 }
 
@@ -237,7 +237,7 @@ func (e *Engine) cancelRestart(ctx context.Context, c *instance) {
 		}
 	})
 	if err := e.store.SaveState(c.id, &s); err != nil {
-		e.cfg.Logger.WarnContext(ctx, "could not save that a restart was cancelled", "container", c.id[:12], "err", err)
+		e.cfg.Logger.WarnContext(ctx, "could not record that a restart was cancelled", "container", c.id[:12], "err", err)
 	}
 }
 

@@ -118,7 +118,7 @@ func yieldToWriters(store *volumes.Store, r *record.Container) (warnings []strin
 	for i := range r.Mounts {
 		if m := &r.Mounts[i]; !m.Mount.ReadOnly && store.HasOneWriter(m.Volume) {
 			m.Mount.ReadOnly, m.Point.RW, m.Fill = true, false, false
-			warnings = append(warnings, "volume "+m.Volume+" has one writer, a task, so it is mounted read-only: to write, use exec, or scale that service to 0 first")
+			warnings = append(warnings, "volume "+m.Volume+" allows only one writer, a service's task, so it is mounted read-only; to write to it, use 'docker exec' in the task's container, or scale the service to 0 first")
 		}
 	}
 	return warnings

@@ -100,7 +100,7 @@ func (l *sqliteLogs) mergeLogs(ctx context.Context, c *instance) {
 		err := l.mergeLog(r.ID, m)
 		allowSnapshots()
 		if err != nil {
-			l.logger.ErrorContext(ctx, "could not merge a log of SQLite into its database", "container", r.ID[:12], "database", m.Point.Destination, "err", err)
+			l.logger.ErrorContext(ctx, "could not merge a SQLite write-ahead log into its database", "container", r.ID[:12], "database", m.Point.Destination, "err", err)
 		}
 	}
 }

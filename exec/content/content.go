@@ -62,7 +62,7 @@ func Check(d digest.Digest) error {
 		return fmt.Errorf("digest %.100q: %w: %w", string(d), err, errdefs.ErrInvalidArgument)
 	}
 	if d.Algorithm() != digest.SHA256 {
-		return fmt.Errorf("digest %.100q: only sha256 is known: %w", string(d), errdefs.ErrInvalidArgument)
+		return fmt.Errorf("digest %.100q: only sha256 is supported: %w", string(d), errdefs.ErrInvalidArgument)
 	}
 	return nil
 }
@@ -137,9 +137,9 @@ func (s *Store) checkDigest(d, got digest.Digest, path string) error {
 		return nil
 	}
 	if _, err := durable.SetAside(path); err != nil && !os.IsNotExist(err) {
-		return fmt.Errorf("set damaged blob %s aside: %w", d, err)
+		return fmt.Errorf("move damaged blob %s out of the store: %w", d, err)
 	}
-	return fmt.Errorf("read blob %s: its content is %s: %w", d, got, errdefs.ErrDataLoss)
+	return fmt.Errorf("read blob %s: its content has the digest %s: %w", d, got, errdefs.ErrDataLoss)
 }
 
 // All yields the digests and sizes of all blobs.

@@ -75,7 +75,7 @@ func (w *Writer) Commit() (digest.Digest, int64, error) {
 	}
 	d := digest.NewDigest(digest.SHA256, w.hash)
 	if w.want != "" && d != w.want {
-		return "", 0, w.mismatch("its content is " + d.String())
+		return "", 0, w.mismatch("its content has the digest " + d.String())
 	}
 	p, err := w.s.path(d)
 	if err != nil {

@@ -130,11 +130,11 @@ func Advice(source string) string {
 	case volumeOf(source) != "":
 		return fmt.Sprintf("Mount the volume by its name, as in %s:/data", volumeOf(source))
 	case within(source, volumesDir):
-		return "A new container gets Skep's volumes there, if its node is up to date and has no files of Docker. Otherwise mount /var/lib/skep/volumes"
+		return "A new container sees Skep's volumes at this path if its node runs a current version of Skep and has no Docker data. Otherwise, mount /var/lib/skep/volumes"
 	case within(source, containersDir):
-		return "Skep's log files have another format. Let the program read logs from /var/run/docker.sock, or use a log driver"
+		return "Skep's log files have a different format than Docker's. Configure the program to read logs from /var/run/docker.sock, or use a log driver"
 	case path.Clean(source) == dataDir:
-		return "For the files of volumes, mount " + volumesDir + ". For logs, mount /var/run/docker.sock. In place of cAdvisor, scrape the nodes' /metrics"
+		return "For the files of volumes, mount " + volumesDir + ". For logs, mount /var/run/docker.sock. Instead of running cAdvisor, scrape the nodes' /metrics"
 	}
-	return "Keep data in a volume, or in a folder outside " + dataDir + ", such as one in /srv"
+	return "Keep data in a volume, or in a directory outside " + dataDir + ", such as one in /srv"
 }

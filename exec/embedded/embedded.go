@@ -30,7 +30,7 @@ func (p Program) Sum() ([]byte, error) {
 	text, _, _ := strings.Cut(p.sum, " ") // as sha256sum writes it
 	b, err := hex.DecodeString(text)
 	if err != nil {
-		return nil, fmt.Errorf("read sum of the runtime program: %w", err)
+		return nil, fmt.Errorf("read the checksum of the runtime binary: %w", err)
 	}
 	return b, nil
 }
@@ -39,7 +39,7 @@ func (p Program) Sum() ([]byte, error) {
 func (p Program) Open() (io.ReadCloser, error) {
 	r, err := zstd.NewReader(strings.NewReader(p.packed), zstd.WithDecoderConcurrency(1))
 	if err != nil {
-		return nil, fmt.Errorf("unpack the runtime program: %w", err)
+		return nil, fmt.Errorf("unpack the runtime binary: %w", err)
 	}
 	return r.IOReadCloser(), nil
 }

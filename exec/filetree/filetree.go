@@ -103,7 +103,7 @@ func write(root *os.Root, h *tar.Header, content io.Reader, first bool) (err err
 	case h.Typeflag == tar.TypeReg:
 		err = writeFile(root, name, content)
 	default:
-		return fmt.Errorf("%.100q is no file, directory or symbolic link", h.Name)
+		return fmt.Errorf("%.100q is not a regular file, directory or symbolic link", h.Name)
 	}
 	if err != nil {
 		return err

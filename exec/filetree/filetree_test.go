@@ -54,14 +54,14 @@ func TestUnpack_KeepsModesAndLinksButNotSetuid(t *testing.T) {
 func TestUnpack_WritesNothingOutsideOrBeyondTheLimit(t *testing.T) {
 	outside := t.TempDir()
 	for want, entries := range map[string][]tar.Header{
-		"EOF":                   nil,
-		"not with a file":       {link("files", outside)},
-		"begins with":           {file("other")},
-		"not below":             {topDir(), file("files/../other")},
-		"escapes":               {topDir(), link("files/out", outside), file("files/out/f")},
-		"exists":                {topDir(), link("files/f", outside+"/f"), file("files/f")},
-		"no file, directory or": {topDir(), {Name: "files/disk", Typeflag: tar.TypeBlock}},
-		"limited to":            {{Name: "files", Typeflag: tar.TypeReg, Size: filetree.MaxSize + 1}},
+		"EOF":                              nil,
+		"not with a file":                  {link("files", outside)},
+		"begins with":                      {file("other")},
+		"not below":                        {topDir(), file("files/../other")},
+		"escapes":                          {topDir(), link("files/out", outside), file("files/out/f")},
+		"exists":                           {topDir(), link("files/f", outside+"/f"), file("files/f")},
+		"not a regular file, directory or": {topDir(), {Name: "files/disk", Typeflag: tar.TypeBlock}},
+		"limited to":                       {{Name: "files", Typeflag: tar.TypeReg, Size: filetree.MaxSize + 1}},
 	} {
 		if err := filetree.Unpack(t.TempDir(), pack(t, entries...), &filetree.Usage{}); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %q", err, want)

@@ -95,11 +95,11 @@ func DecodeManifest(data []byte, version string) (m Manifest, _ error) {
 func (m Manifest) check(version string) error {
 	for name := range m.Sums {
 		if !fs.ValidPath(strings.ToValidUTF8(name, "?")) {
-			return fmt.Errorf("%.100q is not a path within a folder", name)
+			return fmt.Errorf("%.100q is not a path within the directory", name)
 		}
 	}
 	if m.Version() != version {
-		return fmt.Errorf("the files are not those of version %.40s", version)
+		return fmt.Errorf("the files do not match version %.40s", version)
 	}
 	return nil
 }

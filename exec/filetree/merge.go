@@ -86,18 +86,18 @@ func Withheld(folder string, conflicts []string) string {
 
 // ConflictAdvice says how to end a conflict. It names no files: to ignore only those would let the other half of a
 // database arrive.
-const ConflictAdvice = "If those files are data, name all of it in .gitignore, such as a database's whole folder, and deploy. " +
-	"If they are code, fetch the tasks' version from the volume into your checkout, and deploy that"
+const ConflictAdvice = "If those files are data, add all of the data to .gitignore (for example, a database's whole directory) and deploy again. " +
+	"If they are code, copy the tasks' version from the volume into your checkout and deploy again"
 
 // StaleWarning returns the warning for a folder whose merge has stale files.
 func StaleWarning(folder string, stale []string) string {
-	return "tasks have written to " + folder + ", so these files, which .gitignore names, stay as they were: " + Some(stale) +
-		". If they are code or settings, put them into the image, or give them a mount of their own with x-skep's as: files"
+	return "tasks have written to " + folder + ", so these files, which are listed in .gitignore, were not updated: " + Some(stale) +
+		". If they are code or settings, put them into the image, or mount them separately with the x-skep option 'as: files'"
 }
 
 // SparedWarning returns the warning for a folder whose merge has spared files.
 func SparedWarning(folder string, spared []string) string {
-	text := "the volume of " + folder + " keeps paths that this version lacks, because its tasks may need them: " + Some(spared)
+	text := "the volume of " + folder + " keeps paths that are not in the deployed version, because its tasks may need them: " + Some(spared)
 	if !slices.ContainsFunc(spared, func(name string) bool { return !IsBuiltName(path.Base(name)) }) {
 		return text // a fresh clone lacks vendor, and the tasks need it
 	}

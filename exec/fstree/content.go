@@ -188,7 +188,7 @@ func (n *Node) Punch(offset, length int64) error {
 	}
 	err = unix.Fallocate(n.fd, unix.FALLOC_FL_PUNCH_HOLE|unix.FALLOC_FL_KEEP_SIZE, start, limit-start)
 	if !errors.Is(err, unix.ENOTSUP) {
-		return pathError("make a hole in", n.Path, err)
+		return pathError("punch a hole in", n.Path, err)
 	}
 	zeros := make([]byte, SpanSize)
 	for err = nil; err == nil && start < limit; start += SpanSize {

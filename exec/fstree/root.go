@@ -10,7 +10,7 @@ import (
 )
 
 // ErrMount is the error for a path that leads into a mount.
-var ErrMount = errors.New("something is mounted there")
+var ErrMount = errors.New("the path is a mount point")
 
 // Root is an open tree. It keeps the directories of the last path open, so paths are cheapest in
 // the order of Compare. It is for one goroutine.

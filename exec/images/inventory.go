@@ -214,5 +214,5 @@ func (s *Store) signaturesBlob(key digest.Digest) (*os.File, error) {
 		}
 		return f, nil
 	}
-	return nil, errkind.Errorf(errdefs.ErrNotFound, "no image of this node has blob %s", key)
+	return nil, errkind.Errorf(errdefs.ErrNotFound, "no image on this node has blob %s", key)
 }

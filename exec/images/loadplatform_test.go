@@ -38,7 +38,7 @@ func TestLoad_ChoosesTheRequestedPlatform(t *testing.T) {
 		"s390x":         "s390x, <nil>",
 		"riscv64 s390x": "s390x, <nil>",
 		"riscv64":       ", the archive does not provide the specified platform (linux/riscv64)",
-		"arm64 s390x":   ", a node keeps one platform of an image",
+		"arm64 s390x":   ", a node stores only one platform of an image",
 	} {
 		var only []ocispec.Platform
 		for arch := range strings.FieldsSeq(archs) {

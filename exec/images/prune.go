@@ -65,7 +65,7 @@ func (s *Store) needed(ctx context.Context, list []image.Summary) map[digest.Dig
 	}
 	answers, err := s.config.Needed(ctx, all)
 	if err != nil {
-		s.log.WarnContext(ctx, "kept the built and loaded images, because it is not known which are needed", "err", err)
+		s.log.WarnContext(ctx, "did not prune built and loaded images: cannot determine which of them the swarm needs", "err", err)
 	}
 	isNeeded := map[digest.Digest]bool{}
 	for i, u := range all {

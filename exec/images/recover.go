@@ -22,12 +22,12 @@ func (s *Store) readNames() error {
 	}
 	if err != nil {
 		if _, asideErr := durable.SetAside(path); asideErr != nil {
-			return fmt.Errorf("%w; set it aside: %w", err, asideErr)
+			return fmt.Errorf("%w; cannot rename the damaged file: %w", err, asideErr)
 		}
 	}
 	s.state.Store(s.rebuildState())
 	if found := len(s.state.Load().Images); err != nil || found > 0 {
-		s.log.Error("lost the names of images: pull, load or tag them again", "file", path, "err", err, "images", found)
+		s.log.Error("the file with the image names is damaged or missing; pull, load or tag the images again", "file", path, "err", err, "images", found)
 	}
 	return nil
 }

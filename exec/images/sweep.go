@@ -67,7 +67,7 @@ func (s *Store) live(st *catalog.Catalog) (live map[digest.Digest]bool, known bo
 		}
 		img, err := s.Read(rec)
 		if err != nil && len(s.config.InUse(rec.ID())) > 0 {
-			s.log.Warn("no image's files are removed until this one is pulled again: it is damaged, and in use", "image", rec.ID(), "err", err)
+			s.log.Warn("an image in use is damaged; no image data will be removed until it is pulled again", "image", rec.ID(), "err", err)
 			return nil, false
 		}
 		if err != nil {

@@ -230,7 +230,7 @@ func (c chain) writeDirLayer(root string, dirs []string) error {
 func plainDir(p string) (bool, error) {
 	var st unix.Stat_t
 	if err := unix.Lstat(p, &st); err != nil {
-		return false, fmt.Errorf("look at %s: %w", p, err)
+		return false, fmt.Errorf("stat %s: %w", p, err)
 	}
 	names, err := xattrs(p)
 	return st.Mode&0o7777 == 0o755 && st.Uid == 0 && st.Gid == 0 && len(names) == 0, err

@@ -179,15 +179,15 @@ func TestUnpack_RefusesHostileLayers(t *testing.T) {
 	}{
 		{"a name that climbs", []file{{name: up + "canary", body: "x"}}, "outside of the layer"},
 		{"a name that climbs later", []file{{name: "a/../../canary", body: "x"}}, "outside of the layer"},
-		{"a file through a climbing link", []file{symlink("d", up+"tmp"), {name: "d/x", body: "x"}}, "leads out of the layer"},
-		{"a file through a chain of links", []file{dir("a", 0o755), symlink("a/b", ".."), symlink("c", "a/b/.."), {name: "c/x", body: "x"}}, "leads out of the layer"},
+		{"a file through a climbing link", []file{symlink("d", up+"tmp"), {name: "d/x", body: "x"}}, "points outside the layer"},
+		{"a file through a chain of links", []file{dir("a", 0o755), symlink("a/b", ".."), symlink("c", "a/b/.."), {name: "c/x", body: "x"}}, "points outside the layer"},
 		{"a file through a ring of links", []file{symlink("a", "/b"), symlink("b", "/a"), {name: "a/x", body: "x"}}, "too many links"},
 		{"a hard link that climbs", []file{{name: "h", typ: tar.TypeLink, link: up + "canary"}}, "outside of the layer"},
 		{"an absolute hard link", []file{{name: "h", typ: tar.TypeLink, link: "/etc/passwd"}}, "no such file"},
 		{"a hard link through a link", []file{symlink("d", "/etc"), {name: "h", typ: tar.TypeLink, link: "d/passwd"}}, "no such file"},
-		{"a whiteout of the parent", []file{{name: "a/.wh..."}}, "hides no file"},
-		{"a whiteout of dot", []file{{name: "a/.wh.."}}, "hides no file"},
-		{"a whiteout of nothing", []file{{name: "a/.wh."}}, "hides no file"},
+		{"a whiteout of the parent", []file{{name: "a/.wh..."}}, "does not name a file"},
+		{"a whiteout of dot", []file{{name: "a/.wh.."}}, "does not name a file"},
+		{"a whiteout of nothing", []file{{name: "a/.wh."}}, "does not name a file"},
 		{"a directory in place of a parent", []file{{name: "f", body: "x"}, {name: "f/g", body: "x"}}, "not a directory"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {

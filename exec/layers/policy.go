@@ -90,7 +90,7 @@ func checkName(name string) error {
 	base := path.Base(name)
 	if hidden, ok := strings.CutPrefix(base, whiteout); ok && base != whiteoutOpaque {
 		if hidden == "" || hidden == "." || hidden == ".." {
-			return refuse("%q hides no file", name)
+			return refuse("whiteout %q does not name a file", name)
 		}
 	}
 	return nil
@@ -164,7 +164,7 @@ func checkFollowed(name string) error {
 			continue
 		case "..":
 			if len(at) == 0 && !absolute {
-				return refuse("%q would be made through a link that leads out of the layer", name)
+				return refuse("%q would be created through a link that points outside the layer", name)
 			}
 			at = at[:max(len(at)-1, 0)]
 			continue
@@ -180,7 +180,7 @@ func checkFollowed(name string) error {
 			return err
 		}
 		if links++; links > maxLinks {
-			return refuse("%q would be made through more than %d links", name, maxLinks)
+			return refuse("%q would be created through more than %d links", name, maxLinks)
 		}
 		if path.IsAbs(target) {
 			at, absolute = nil, true

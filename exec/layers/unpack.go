@@ -58,7 +58,7 @@ func (s *Store) unpack(ctx context.Context, root string, src io.Reader, want dig
 		return Info{}, err
 	}
 	if got := st.digest(); got != want {
-		return Info{}, refuse("its content is %s", got)
+		return Info{}, refuse("its content has the digest %s", got)
 	}
 	return Info{Size: p.bytes, Disk: p.disk, Implied: p.impliedDirs()}, nil
 }
@@ -111,7 +111,7 @@ func explain(err error) error {
 	case errors.As(err, &linkErr):
 		return refuse("cannot link %q to %q: %v", linkErr.New, linkErr.Old, linkErr.Err)
 	case errors.As(err, &pathErr):
-		return refuse("cannot make %q: %v", pathErr.Path, pathErr.Err)
+		return refuse("cannot create %q: %v", pathErr.Path, pathErr.Err)
 	}
 	return err
 }

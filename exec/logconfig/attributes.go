@@ -97,7 +97,7 @@ var repeats = regexp.MustCompile(`\{\{-?\s*(range|template|define|block)\b`)
 
 func parseTag(text string) (*template.Template, error) {
 	if repeats.MatchString(text) {
-		return nil, errors.New("a tag cannot repeat itself")
+		return nil, errors.New("a tag template cannot use range, template, define or block")
 	}
 	return template.New("tag").Funcs(template.FuncMap{
 		"join": strings.Join, "split": strings.Split, "lower": strings.ToLower, "upper": strings.ToUpper,

@@ -104,7 +104,7 @@ func (c *Config) read(options map[string]string) error {
 	if c.Driver == None {
 		c.Unreadable = true
 		if len(keys) > 0 {
-			c.Warnings = []string{"The log driver none keeps no log. Its options were not used: " + strings.Join(keys, ", ") + "."}
+			c.Warnings = []string{"The log driver 'none' keeps no log. These options were ignored: " + strings.Join(keys, ", ") + "."}
 		}
 		return nil
 	}
@@ -118,7 +118,7 @@ func (c *Config) read(options map[string]string) error {
 	known := c.options()
 	for _, key := range keys {
 		if known[key] == nil {
-			errs = append(errs, fmt.Errorf("unknown log opt '%s' for %s log driver: it has %s", key, c.Driver, strings.Join(slices.Sorted(maps.Keys(known)), ", ")))
+			errs = append(errs, fmt.Errorf("unknown log opt '%s' for %s log driver: the supported options are %s", key, c.Driver, strings.Join(slices.Sorted(maps.Keys(known)), ", ")))
 		} else if err := known[key](options[key]); err != nil {
 			errs = append(errs, fmt.Errorf("invalid log opt %s: %q: %w", key, options[key], err))
 		}
@@ -133,7 +133,7 @@ func (c *Config) fitBuffer() {
 	case !c.Sends():
 		c.Blocking = false
 		if c.buffer > 0 {
-			c.Warnings = []string{"max-buffer-size was not used: the log driver " + c.Driver + " writes each line to its file at once."}
+			c.Warnings = []string{"max-buffer-size was ignored: the log driver " + c.Driver + " writes each line to its file immediately."}
 		}
 	case c.buffer > 0 && c.MaxSize > 0:
 		c.MaxFiles = max(c.MaxFiles, 2)

@@ -94,7 +94,7 @@ func tlsConfig(r *logconfig.Receiver) (*tls.Config, error) {
 			return nil, err
 		}
 		if cfg.RootCAs = x509.NewCertPool(); !cfg.RootCAs.AppendCertsFromPEM(ca) {
-			return nil, fmt.Errorf("%s has no certificate in PEM", r.CA)
+			return nil, fmt.Errorf("%s contains no PEM certificate", r.CA)
 		}
 	}
 	if r.Cert == "" {

@@ -58,7 +58,7 @@ func (s *Sender) awaitAck(chunk string) error {
 		return fmt.Errorf("read acknowledgement: %w", err)
 	}
 	if answer["ack"] != chunk {
-		return errors.New("the receiver has acknowledged another event")
+		return errors.New("the receiver acknowledged a different event")
 	}
 	return nil
 }

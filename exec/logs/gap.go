@@ -38,7 +38,7 @@ func gapAfter(deleted fs.FileInfo, parts []part) *logline.Line {
 // trimmedFile is an empty file beside a log. Its time says when a file of the log was last deleted for room.
 const trimmedFile = "trimmed"
 
-var errTrimmed = errors.New("earlier lines were deleted, because the node's disk was nearly full: see skep system df")
+var errTrimmed = errors.New("earlier lines were deleted, because the node's disk was nearly full; see 'skep system df'")
 
 // gapBefore returns a warning if the file before the oldest was deleted for room, or else nil. The warning ends once all
 // lines from that time have been rotated out.

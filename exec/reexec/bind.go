@@ -79,7 +79,7 @@ func cloneTree(dir int, path string, resolve uint64) (*os.File, error) {
 }
 
 // errEnded says that a process has no mount namespace any more.
-var errEnded = errors.New("the other container has ended")
+var errEnded = errors.New("the other container has exited")
 
 // inMountsOf calls open in the mount namespace of a process.
 func inMountsOf(pid int, open func() (*os.File, error)) (f *os.File, err error) {
@@ -105,10 +105,10 @@ func inMountsOf(pid int, open func() (*os.File, error)) (f *os.File, err error) 
 // EnterMounts moves a thread of [InOwnThread] to a mount namespace.
 func EnterMounts(ns *os.File) error {
 	if err := unix.Unshare(unix.CLONE_FS); err != nil {
-		return fmt.Errorf("leave own mounts: %w", err)
+		return fmt.Errorf("leave own mount namespace: %w", err)
 	}
 	if err := unix.Setns(int(ns.Fd()), unix.CLONE_NEWNS); err != nil {
-		return fmt.Errorf("enter mounts: %w", err)
+		return fmt.Errorf("enter mount namespace: %w", err)
 	}
 	return nil
 }

@@ -44,7 +44,7 @@ func creator() int {
 	}
 	c := shim.NewCreator(j.Process != nil && j.Process.Terminal)
 	if err == nil && j.Process == nil {
-		err = errors.New("a job without a process")
+		err = errors.New("the runtime request specifies no process")
 	}
 	if err == nil {
 		err = j.do(c)

@@ -32,7 +32,7 @@ const mountTimeout = 90 * time.Second
 // NoVolume begins the error of a creator that could not mount a volume.
 const NoVolume = "mount volume "
 
-var errNoAnswer = errors.New("no answer for " + mountTimeout.String())
+var errNoAnswer = errors.New("no response for " + mountTimeout.String())
 
 func (v *Volume) mount(mountNew func(*Volume) error) error {
 	for _, pid := range v.Users {
@@ -69,7 +69,7 @@ func (v *Volume) mountInTime() error {
 func (v *Volume) mountNew() error {
 	if err := unix.Mount(v.Device, v.Dir, v.Type, v.Flags, v.Data); err != nil {
 		if errors.Is(err, unix.ENODEV) {
-			return fmt.Errorf("the kernel has no file system %q: %w", v.Type, err)
+			return fmt.Errorf("the kernel does not support the file system %q: %w", v.Type, err)
 		}
 		return err
 	}
@@ -103,10 +103,10 @@ func copyMount(id uint64, point string) (*os.File, error) {
 	defer unix.Close(at)
 	var st unix.Statx_t
 	if err = unix.Statx(at, "", unix.AT_EMPTY_PATH, unix.STATX_MNT_ID, &st); err != nil {
-		return nil, fmt.Errorf("look at %s: %w", point, err)
+		return nil, fmt.Errorf("stat %s: %w", point, err)
 	}
 	if st.Mask&unix.STATX_MNT_ID != 0 && st.Mnt_id != id {
-		return nil, fmt.Errorf("another mount hides it at %s", point)
+		return nil, fmt.Errorf("the volume is hidden by another mount at %s", point)
 	}
 	tree, err := unix.OpenTree(at, "", unix.OPEN_TREE_CLOEXEC|unix.OPEN_TREE_CLONE|unix.AT_EMPTY_PATH)
 	if err != nil {

@@ -22,7 +22,7 @@ type guard struct {
 func (g *guard) RoundTrip(r *http.Request) (*http.Response, error) {
 	if r.URL.Scheme != "https" && !g.insecure && !loopback(r.URL.Hostname()) {
 		return nil, errkind.Errorf(errdefs.ErrPermissionDenied,
-			"%s does not speak HTTPS, and plain HTTP is only for registries on this machine and those that are insecure in the node file", r.URL.Host)
+			"%s does not support HTTPS; plain HTTP is allowed only for registries on this machine and those listed as insecure in the node file", r.URL.Host)
 	}
 	return g.next.RoundTrip(r)
 }

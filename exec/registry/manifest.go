@@ -36,7 +36,7 @@ func (r *Repository) Manifest(ctx context.Context, ref string) (body []byte, des
 		mediaType, _, _ := strings.Cut(header.Get("Content-Type"), ";")
 		desc = ocispec.Descriptor{MediaType: mediaType, Digest: digest.FromBytes(body), Size: int64(len(body))}
 		if want := digest.Digest(ref); want.Validate() == nil && want != desc.Digest {
-			return errkind.Errorf(errdefs.ErrDataLoss, "manifest %s: its content is %s", want, desc.Digest)
+			return errkind.Errorf(errdefs.ErrDataLoss, "manifest %s: its content has the digest %s", want, desc.Digest)
 		}
 		return nil
 	})

@@ -36,7 +36,7 @@ func (r *Repository) Bytes(ctx context.Context, desc ocispec.Descriptor) ([]byte
 		return nil, fmt.Errorf("read blob %s: %w", desc.Digest, err)
 	}
 	if got := digest.FromBytes(b); got != desc.Digest {
-		return nil, errkind.Errorf(errdefs.ErrDataLoss, "blob %s: its content is %s", desc.Digest, got)
+		return nil, errkind.Errorf(errdefs.ErrDataLoss, "blob %s: its content has the digest %s", desc.Digest, got)
 	}
 	return b, nil
 }

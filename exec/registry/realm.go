@@ -34,7 +34,7 @@ func (t *realms) RoundTrip(r *http.Request) (*http.Response, error) {
 		// A registry may send such a name, too, so the address is checked again.
 		addr, err := netip.ParseAddr(strings.ReplaceAll(name, "-", ":"))
 		if err != nil || !t.trusts(addr) {
-			return nil, errkind.Errorf(errdefs.ErrPermissionDenied, "%s names a token server in the node's own network", t.registry)
+			return nil, errkind.Errorf(errdefs.ErrPermissionDenied, "registry %s points to a token server in the node's own network, which is not allowed", t.registry)
 		}
 		r = r.Clone(r.Context())
 		r.URL.Host = withPort(addr.String(), r.URL.Port())

@@ -93,7 +93,7 @@ type busyError struct {
 }
 
 func (e *busyError) Error() string {
-	return fmt.Sprintf("%v: it asks to come back in %v", e.error, e.pause.Round(time.Second))
+	return fmt.Sprintf("%v: the registry asks to retry in %v", e.error, e.pause.Round(time.Second))
 }
 
 func (e *busyError) Unwrap() error { return e.error }

@@ -96,7 +96,7 @@ func explainSearch(host string, err error) error {
 	case denied(err):
 		return errkind.Errorf(errdefs.ErrUnauthenticated, "search access denied for %s: it may require 'docker login'", host)
 	case answered && status.StatusCode == http.StatusNotFound:
-		return errkind.Errorf(errdefs.ErrNotFound, "registry %s has no search", host)
+		return errkind.Errorf(errdefs.ErrNotFound, "registry %s does not support search", host)
 	}
 	return fmt.Errorf("search %s: %w", host, err)
 }

@@ -20,7 +20,7 @@ func TestSearch_AsksTheRegistryOfTheTerm(t *testing.T) {
 		{"team/app", 200, "[@https://index.docker.io/v1/search?n=1&q=team%2Fapp] 1 <nil>"},
 		{"own.example/app", 200, "[me@https://own.example/v1/search?n=1&q=app] 1 <nil>"},
 		{"own.example/app", 0, "[me@https://own.example/v1/search?n=1&q=app] 0 search own.example"},
-		{"own.example/app", 404, "registry own.example has no search"},
+		{"own.example/app", 404, "registry own.example does not support search"},
 		{"own.example/app", 401, "docker login"},
 		{"https://own.example/app", 200, "[] 0 invalid search term"},
 	} {

@@ -129,8 +129,8 @@ func TestRetryAfter(t *testing.T) {
 		{"seconds", 2, func() string { return "10" }, 20 * time.Second, 3, ""},
 		{"date", 1, func() string { return time.Now().Add(7 * time.Second).UTC().Format(http.TimeFormat) }, 7 * time.Second, 2, ""},
 		{"too long", 9, func() string { return "3600" }, 0, 1, "toomanyrequests"},
-		{"no time left", 9, func() string { return "29" }, 58 * time.Second, 3, "come back in 29s"},
-		{"for ever", 9, func() string { return "1" }, 3 * time.Second, 4, "come back in 1s"},
+		{"no time left", 9, func() string { return "29" }, 58 * time.Second, 3, "retry in 29s"},
+		{"for ever", 9, func() string { return "1" }, 3 * time.Second, 4, "retry in 1s"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {

@@ -66,7 +66,7 @@ func treeSource(tree fstree.Source) source {
 // must see to it that a read of src ends when ctx does.
 func (r *Repository) BackupStream(ctx context.Context, name string, src io.Reader, opts Options) (Snapshot, error) {
 	if checkName(name) != nil {
-		return Snapshot{}, fmt.Errorf("%q is not the name of a file", name)
+		return Snapshot{}, fmt.Errorf("%q is not a valid file name", name)
 	}
 	opts.Time = cmp.Or(opts.Time, time.Now())
 	return r.save(ctx, name, append([]string{ownTag, dumpTag}, opts.Tags...), opts, func(running context.Context, a *archiver, _ *repofile.Node) (*repofile.Node, error) {
@@ -111,7 +111,7 @@ func (r *Repository) save(ctx context.Context, name string, tags []string, opts 
 func (r *Repository) mendAndSave(ctx context.Context, known notes, save func(only map[repofile.ID]bool) (Snapshot, error)) (Snapshot, error) {
 	m, obstacle := r.mend(ctx)
 	if interrupted(ctx, obstacle) {
-		return Snapshot{}, fmt.Errorf("mend the repository: %w", obstacle)
+		return Snapshot{}, fmt.Errorf("repair the repository: %w", obstacle)
 	}
 	var only map[repofile.ID]bool
 	if obstacle != nil {

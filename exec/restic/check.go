@@ -42,7 +42,7 @@ func (r *Repository) checkPack(ctx context.Context, pack file) error {
 	}
 	blobs, whole := r.headerOf(data)
 	if !whole || repofile.Hash(data) != pack.id {
-		return repofile.Damaged("the pack %s has changed", pack.id.Short())
+		return repofile.Damaged("the pack file %s is corrupt", pack.id.Short())
 	}
 	for _, blob := range blobs {
 		if err = r.checkBlob(data, blob); err != nil {

@@ -61,7 +61,7 @@ func (c *comparison) directory(ctx context.Context, dir treeDir, where string, n
 		return c.entry(ctx, dir, path.Join(where, string(child.Name)), child)
 	})
 	if err == nil && saved != len(names) {
-		err = fmt.Errorf("it has %d entries, and %d were saved", len(names), saved)
+		err = fmt.Errorf("it has %d entries, but the backup has %d", len(names), saved)
 	}
 	return at(where, err)
 }
@@ -109,15 +109,15 @@ func compareMetadata(dir treeDir, name string, saved *repofile.Node) error {
 	}
 	switch {
 	case got.Type != saved.Type || got.Type == repofile.File && got.Size != saved.Size:
-		return errors.New("its type or size is not as it was saved")
+		return errors.New("its type or size differs from the backup")
 	case got.UID != saved.UID || got.GID != saved.GID || got.Mode.Perm() != saved.Mode.Perm():
-		return errors.New("its owner or mode is not as it was saved")
+		return errors.New("its owner or mode differs from the backup")
 	case got.ModTime.Unix() != saved.ModTime.Unix():
-		return errors.New("its time is not as it was saved")
+		return errors.New("its modification time differs from the backup")
 	case got.LinkTarget != saved.LinkTarget || !bytes.Equal(got.RawLinkTarget, saved.RawLinkTarget):
-		return errors.New("its target is not as it was saved")
+		return errors.New("its link target differs from the backup")
 	case slices.ContainsFunc(saved.Attributes, lost):
-		return errors.New("its extended attributes are not as they were saved")
+		return errors.New("its extended attributes differ from the backup")
 	}
 	return nil
 }
@@ -138,7 +138,7 @@ func (c *comparison) content(ctx context.Context, src io.Reader, saved []repofil
 			return err
 		}
 		if repofile.Hash(*buffer) != id {
-			return errors.New("its content is not as it was saved")
+			return errors.New("its content differs from the backup")
 		}
 		if ctx.Err() != nil {
 			return context.Cause(ctx)

@@ -88,7 +88,7 @@ func TestBackup_IsWholeAlthoughTheMendCannotBeFinished(t *testing.T) {
 				if _, byID := stuck.listed(t); byID[s.ID].Damaged || !errors.Is(s.Unmended, ErrDamaged) {
 					t.Fatalf("got %+v, %v", byID[s.ID], s.Unmended)
 				}
-				wantError(t, stuck.Forget(ctx, backupspec.Keep{Last: 1}, nil, s.ID), "not been mended")
+				wantError(t, stuck.Forget(ctx, backupspec.Keep{Last: 1}, nil, s.ID), "not been repaired")
 				added += s.Added
 			}
 			if added > 400_000 {
@@ -123,7 +123,7 @@ func TestMend_LeavesTimeForTheBackup(t *testing.T) {
 	dir := dirWith(t, []byte("rows"))
 	s, err := slow.Backup(nearEnd{t.Context()}, dir, Options{Mend: true})
 	must(t, err)
-	wantError(t, s.Unmended, "half of the time")
+	wantError(t, s.Unmended, "half of the backup's time limit")
 	sameTree(t, f.restore(t, s.ID), dir)
 }
 

@@ -102,7 +102,7 @@ func TestOpen_SaysWhatIsWrong(t *testing.T) {
 		t.Error(err)
 	}
 	_, err := OpenOrInit(t.Context(), f.target, "volumes/../../x")
-	wantError(t, err, "not the name of a repository")
+	wantError(t, err, "not a valid repository name")
 	wrong.Path += "/unmounted"
 	_, err = OpenOrInit(t.Context(), wrong, repoName)
 	wantError(t, err, "does not exist on this node")

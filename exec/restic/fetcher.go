@@ -78,7 +78,7 @@ func (f *fetcher) content(ctx context.Context, node *repofile.Node, use func(dat
 	}
 	return f.then(ctx, func() error {
 		if offset != node.Size {
-			return repofile.Damaged("%q has %d bytes in place of %d", node.Name, offset, node.Size)
+			return repofile.Damaged("%q has %d bytes instead of %d", node.Name, offset, node.Size)
 		}
 		return nil
 	})

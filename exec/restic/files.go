@@ -36,7 +36,7 @@ func (r *Repository) list(ctx context.Context, dir string) ([]file, error) {
 func (r *Repository) load(ctx context.Context, f file) ([]byte, error) {
 	data, err := r.store.Load(ctx, f.Path, 0, f.Size)
 	if err == nil && repofile.Hash(data) != f.id {
-		return nil, repofile.Damaged("%s has changed", f.Path)
+		return nil, repofile.Damaged("%s is corrupt", f.Path)
 	}
 	return data, err
 }
@@ -64,7 +64,7 @@ func (r *Repository) saveDocument(ctx context.Context, dir string, document any)
 func (r *Repository) loadRange(ctx context.Context, pack repofile.ID, offset, length int64) ([]byte, error) {
 	data, err := r.store.Load(ctx, packPath(pack), offset, length)
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, backend.ErrShort) {
-		return nil, repofile.Damaged("the pack %s is missing or too short", pack.Short())
+		return nil, repofile.Damaged("the pack file %s is missing or too short", pack.Short())
 	}
 	return data, err
 }

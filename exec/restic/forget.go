@@ -84,7 +84,7 @@ func (r *Repository) planForget(ctx context.Context, want retention) (plan forge
 		return plan, err
 	}
 	if known.needMending() {
-		return plan, repofile.Damaged("it has not been mended yet")
+		return plan, repofile.Damaged("it has not been repaired yet")
 	}
 	all, err := r.loadSnapshots(ctx)
 	if err != nil {

@@ -101,7 +101,7 @@ func (x *index) addPack(pack repofile.Pack) error {
 	n, exists := x.numbers[pack.ID]
 	beyond := func(b repofile.Blob) bool { return int64(b.Offset)+int64(b.Length) > x.packs[n].Size }
 	if !exists || slices.ContainsFunc(pack.Blobs, beyond) {
-		x.note(repofile.Damaged("the pack %s is missing or too short", pack.ID.Short()))
+		x.note(repofile.Damaged("the pack file %s is missing or too short", pack.ID.Short()))
 		return nil
 	}
 	for _, b := range pack.Blobs {

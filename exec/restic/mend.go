@@ -27,7 +27,7 @@ import (
 // asideDir has the damaged files that were taken out of use. restic ignores it.
 const asideDir = "damaged"
 
-var errSlowSearch = errors.New("reading all of it takes more than half of the time that a backup may take")
+var errSlowSearch = errors.New("reading the whole repository takes more than half of the backup's time limit")
 
 // mend makes the index list exactly the blobs that can be read. It reads all packs, because damage is seldom limited to
 // one. That takes long, so only the repair runs under the exclusive lock.
@@ -110,7 +110,7 @@ func (m *mender) unfinished(ctx context.Context, cause error) error {
 	if len(packs) > 0 {
 		details = fmt.Sprintf("; damaged packs: %d, the first is %s", len(packs), packPath(packs[0]))
 	}
-	err := inPacks(repofile.Damaged("the new backup is whole, but the rest could not be mended: %v%s", cause, details), packs...)
+	err := inPacks(repofile.Damaged("the new backup is complete, but the rest of the repository could not be mended: %v%s", cause, details), packs...)
 	_ = m.repo.remember(ctx, err) // The cause of the failure may also prevent this write.
 	return err
 }

@@ -18,7 +18,7 @@ import (
 // checkName refuses a name that is not that of an entry of a directory.
 func checkName(name string) error {
 	if name == "" || name == "." || name == ".." || strings.ContainsAny(name, "/\x00") {
-		return repofile.Damaged("a tree has an entry with the name %q", name)
+		return repofile.Damaged("a directory in the backup has an entry with the invalid name %q", name)
 	}
 	return nil
 }
@@ -66,7 +66,7 @@ func (d treeDir) Make(name string, node *repofile.Node) error {
 			return unix.Mknodat(d.fd, name, t.unix, int(node.Device))
 		}
 	}
-	return fmt.Errorf("the type %.20q is unknown", node.Type)
+	return fmt.Errorf("unknown file type %.20q", node.Type)
 }
 
 // Link makes a hard link in another directory to a path below d.

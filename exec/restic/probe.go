@@ -33,7 +33,7 @@ func (r *Repository) CheckRemoval(ctx context.Context) error {
 		return nil // the target is read-only
 	}
 	if err = r.store.Remove(ctx, probeFile); err != nil {
-		return fmt.Errorf("the target must allow deleting, for locks and old backups: %w", err)
+		return fmt.Errorf("the backup target must allow deleting files, so that locks and old backups can be removed: %w", err)
 	}
 	return nil
 }

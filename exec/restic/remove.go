@@ -20,7 +20,7 @@ func (r *Repository) Remove(ctx context.Context, ids []string) error {
 		}
 		// Until a damaged repository is repaired (mend.go), its index cannot be trusted to say which packs are needed.
 		if allNotes.needMending() {
-			return repofile.Damaged("it has not been mended yet")
+			return repofile.Damaged("it has not been repaired yet")
 		}
 		all, err := r.loadSnapshots(held)
 		if err != nil {

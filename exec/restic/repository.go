@@ -98,7 +98,7 @@ func (r *Repository) open(ctx context.Context, password repofile.Derive) error {
 		return err
 	}
 	if key == nil {
-		return repofile.Damaged("it has no key")
+		return repofile.Damaged("it has no key file")
 	}
 	r.codec, err = repofile.NewCodec(key, config)
 	return err
@@ -111,7 +111,7 @@ func (r *Repository) explainMissingConfig(ctx context.Context) error {
 			return err
 		}
 		if len(found) > 0 {
-			return repofile.Damaged("the file config is missing")
+			return repofile.Damaged("its config file is missing")
 		}
 	}
 	return ErrNoRepository

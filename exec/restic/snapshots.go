@@ -158,7 +158,7 @@ func (r *Repository) findSnapshot(ctx context.Context, id string) (snapshotFile,
 	case len(all) == 0:
 		return snapshotFile{}, fmt.Errorf("the repository has no snapshot %q", id)
 	case len(all) > 1 && id != "":
-		return snapshotFile{}, fmt.Errorf("several snapshots begin with %q: give more of the ID", id)
+		return snapshotFile{}, fmt.Errorf("several snapshots begin with %q: specify more characters of the ID", id)
 	}
 	return all[len(all)-1], nil
 }

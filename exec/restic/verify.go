@@ -63,7 +63,7 @@ func (b *readBack) node(ctx context.Context, node *repofile.Node) error {
 		b.want(ctx, &wantedBlob{Blob: blob, pack: pack})
 	}
 	if node.Type == repofile.File && size != node.Size {
-		return repofile.Damaged("%q has %d bytes in place of %d", node.Name, size, node.Size)
+		return repofile.Damaged("%q has %d bytes instead of %d", node.Name, size, node.Size)
 	}
 	return nil
 }

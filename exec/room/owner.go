@@ -15,7 +15,7 @@ import (
 )
 
 // ErrKept is returned by [Spare.Drop] for data that has to stay after all.
-var ErrKept = errors.New("it is needed")
+var ErrKept = errors.New("the data is still needed")
 
 // longestTurn is how long one deletion waits for another. That one may hang on its disk, or wait for the caller's locks.
 const longestTurn = 10 * time.Second
@@ -176,9 +176,9 @@ func (o *Owner) carryOut(ctx context.Context, dir string, spares []Spare, d Dema
 		spares = slices.Delete(spares, i, i+1)
 		if err = s.Drop(ctx); err == nil {
 			o.record(dir, s, time.Now())
-			o.logger.InfoContext(ctx, "deleted spare data to make room", "what", s.Kind.String(), "name", s.Name, "free", space.Free)
+			o.logger.InfoContext(ctx, "deleted reclaimable data to free disk space", "what", s.Kind.String(), "name", s.Name, "free", space.Free)
 		} else if !errors.Is(err, ErrKept) {
-			o.logger.WarnContext(ctx, "could not delete spare data", "what", s.Kind.String(), "name", s.Name, "err", err)
+			o.logger.WarnContext(ctx, "could not delete reclaimable data", "what", s.Kind.String(), "name", s.Name, "err", err)
 			failure = fmt.Errorf("delete %s %s: %w", s.Kind, s.Name, err)
 		}
 	}

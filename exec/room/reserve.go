@@ -85,7 +85,7 @@ func (o *Owner) IsLow(dir string, was bool) bool {
 
 // Advice says what uses the disk of dir, for the end of an error.
 func (o *Owner) Advice(ctx context.Context, dir string) string {
-	const command = "skep system df on that node shows more, and how much skep image prune --all would free"
+	const command = "Run 'skep system df' on that node for details, including how much 'skep image prune --all' would free"
 	space, _ := Measure(dir)
 	isUrgent := space.Free < space.Floor()/2 // the failed writer's files must go at once
 	canExplain := o != nil && o.Explain != nil

@@ -64,7 +64,7 @@ func (r *Root) openStored(name string, flags uint64) (*os.File, error) {
 	f, err := r.open(name, flags)
 	if err == nil && ofKernel(f) {
 		_ = f.Close()
-		return nil, invalid("%s is in a file system of the kernel, which cannot be copied: use docker exec", name)
+		return nil, invalid("%s is in a kernel file system such as /proc or /sys, which cannot be copied; use 'docker exec'", name)
 	}
 	return f, err
 }

@@ -91,7 +91,7 @@ func TestWrite_StaysInTheRoot(t *testing.T) {
 	for want, h := range map[string]tar.Header{
 		"is outside":                 file("../x"),
 		"no such file":               {Name: "hard", Typeflag: tar.TypeLink, Linkname: "absolute/old"},
-		"no devices":                 {Name: "null", Typeflag: tar.TypeChar, Devmajor: 1, Devminor: 3},
+		"not devices":                {Name: "null", Typeflag: tar.TypeChar, Devmajor: 1, Devminor: 3},
 		"cannot overwrite directory": file(outside),
 		"ends after 4 of its 5":      {Name: "short", Typeflag: tar.TypeReg, Size: 5},
 	} {

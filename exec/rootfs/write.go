@@ -67,7 +67,7 @@ func (w *writer) add(h *tar.Header, content io.Reader) error {
 	}
 	device := w.Devices && (h.Typeflag == tar.TypeChar || h.Typeflag == tar.TypeBlock)
 	if !device && !slices.Contains([]byte{tar.TypeReg, tar.TypeDir, tar.TypeSymlink, tar.TypeLink, tar.TypeFifo}, h.Typeflag) {
-		return invalid("cannot make %s: only files, directories, links and pipes can be copied, no devices", name)
+		return invalid("cannot create %s: only files, directories, links and pipes can be copied, not devices", name)
 	}
 	if w.Announce != nil {
 		const halfBlock = 2048

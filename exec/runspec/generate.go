@@ -55,10 +55,10 @@ func Generate(in *Input) (_ *specs.Spec, warnings []string, err error) {
 		s.Linux.RootfsPropagation = "slave" // by default the runtime makes slaves of all mounts below, too
 	}
 	if isTrue(in.Host.Init) && !in.Host.PidMode.IsPrivate() {
-		warn("The container gets no init: it uses that of the PID namespace which it joins.")
+		warn("The container gets no init process of its own, because it joins another PID namespace.")
 	}
 	if slices.ContainsFunc(in.Host.DeviceRequests, devicespec.IsEmpty) {
-		warn("A request for GPUs has the count 0, and gives the container none. For all of them, set the count to all.")
+		warn("A GPU request has the count 0, so the container gets no GPU. To use all GPUs, set the count to 'all'.")
 	}
 	for _, d := range in.Paths.Devices {
 		s.Linux.Devices = append(s.Linux.Devices, d.Node)

@@ -72,7 +72,7 @@ func (in *Input) memory(m *specs.LinuxMemory, warn func(string)) error {
 		return bad("Invalid value: memory swappiness can only be between 0 and 100")
 	}
 	if h.MemoryReservation > 0 && in.Machine.NoSoftLimit {
-		warn("Your kernel does not support memory soft limit capabilities with cgroups of version 1. Limitation discarded.")
+		warn("Your kernel does not support memory soft limit capabilities with cgroup v1. Limitation discarded.")
 	} else if h.MemoryReservation > 0 {
 		m.Reservation = new(h.MemoryReservation)
 	}

@@ -25,7 +25,7 @@ var ErrNotCreated = errors.New("container was not created")
 func ReadExit(runDir string) (Exit, error) {
 	b, err := os.ReadFile(filepath.Join(runDir, "exit"))
 	if err != nil {
-		return Exit{}, fmt.Errorf("read exit: %w", err)
+		return Exit{}, fmt.Errorf("read exit status: %w", err)
 	}
 	return ParseExit(string(b))
 }
@@ -37,14 +37,14 @@ func ParseExit(text string) (Exit, error) {
 	}
 	f := strings.Fields(text)
 	if len(f) != 3 {
-		return Exit{}, fmt.Errorf("read exit: %q is not an exit status", text)
+		return Exit{}, fmt.Errorf("read exit status: %q is not an exit status", text)
 	}
 	sec, nsec, _ := strings.Cut(f[2], ".")
 	code, err1 := strconv.Atoi(f[0])
 	s, err2 := strconv.ParseInt(sec, 10, 64)
 	ns, err3 := strconv.ParseInt(nsec, 10, 64)
 	if err := errors.Join(err1, err2, err3); err != nil {
-		return Exit{}, fmt.Errorf("read exit: %w", err)
+		return Exit{}, fmt.Errorf("read exit status: %w", err)
 	}
 	return Exit{Code: code, Time: time.Unix(s, ns).UTC()}, nil
 }
@@ -57,7 +57,7 @@ func ReadPID(runDir string) (int, error) {
 	}
 	pid, err := strconv.Atoi(string(b))
 	if err != nil || pid <= 1 {
-		return 0, fmt.Errorf("read pid: %q is not a process", b)
+		return 0, fmt.Errorf("read pid: %q is not a process ID", b)
 	}
 	return pid, nil
 }

@@ -20,7 +20,7 @@ import (
 // the files with the deadlines, and the shim creates "fenced" when it kills the container.
 
 // ErrNoFence is the error for a shim that does not say that it watches its deadlines.
-var ErrNoFence = errors.New("the shim does not watch deadlines")
+var ErrNoFence = errors.New("the container's shim does not support volume leases")
 
 // Fence tells the shim that is about to start in a run directory which deadline files to watch. Each file, while it
 // exists, has a time of CLOCK_BOOTTIME in nanoseconds, as a decimal number. If none exists at the start, the shim looks

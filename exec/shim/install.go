@@ -109,7 +109,7 @@ func copyProgram(p Program, exe string, want []byte) error {
 		return err
 	}
 	if !bytes.Equal(sum.Sum(nil), want) {
-		return errors.New("the program is not what its sum says")
+		return errors.New("the binary does not match its checksum")
 	}
 	return os.Rename(tmp.Name(), exe)
 }

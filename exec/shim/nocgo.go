@@ -3,4 +3,4 @@
 package shim
 
 // A build without cgo ends with this error.
-const _ int = "containers start from a program in C: install gcc, and do not set CGO_ENABLED=0"
+const _ int = "Skep needs cgo to start containers: install gcc, and do not set CGO_ENABLED=0"

@@ -168,7 +168,7 @@ func TestShim_KeepsTheTerminalOfAContainerThatHasEndedFirst(t *testing.T) {
 func TestShim_TellsWhyThereIsNoContainer(t *testing.T) {
 	for script, want := range map[string]string{
 		"fail": "no such container",
-		"die":  "start shim: the creator ended without a result (EOF): last words\n",
+		"die":  "start shim: the process that creates the container exited without a result (EOF): last words\n",
 	} {
 		p := plan(t, script)
 		_, err := shim.Start(t.Context(), p)

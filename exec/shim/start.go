@@ -133,7 +133,7 @@ func (p *Process) await(ctx context.Context, runDir string, result *os.File) err
 		if ctx.Err() != nil {
 			return fmt.Errorf("start shim: %w", context.Cause(ctx))
 		}
-		return fmt.Errorf("start shim: the creator ended without a result (%w): %s", err, lastWords(runDir))
+		return fmt.Errorf("start shim: the process that creates the container exited without a result (%w): %s", err, lastWords(runDir))
 	}
 	if b[0] == 'p' {
 		p.PID, err = strconv.Atoi(string(b[1:n]))

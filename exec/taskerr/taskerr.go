@@ -30,7 +30,7 @@ var ErrTemporary = errors.New("temporary error")
 
 // ErrUnfit marks an error of a task's runtime that says that this node cannot
 // run the task, however often it tries: the agent rejects it.
-var ErrUnfit = errors.New("this node cannot run it")
+var ErrUnfit = errors.New("this node cannot run the task")
 
 // ErrFinished is the error of a task whose container has ended with 0 before the task was running.
 var ErrFinished = errors.New("its container has finished")

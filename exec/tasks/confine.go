@@ -37,7 +37,7 @@ func confine(h *container.HostConfig) error {
 			m.ReadOnly = true // The path may be on a network share.
 		case options["device"] != "" && options["type"] != "tmpfs":
 			return errkind.Errorf(errdefs.ErrFailedPrecondition,
-				"a rehearsal does not mount volume %s: its device %s may have the real swarm's data", m.Source, options["device"])
+				"a restore test does not mount volume %s, because its device %s may hold the real swarm's data", m.Source, options["device"])
 		}
 	}
 	return nil

@@ -141,7 +141,7 @@ func (c *Controller) pull(ctx context.Context, ref string) (doubt string, err er
 	case !here:
 		return "", explainPull(ref, c.a.Revision.Service.Name, err)
 	default:
-		c.logger.WarnContext(ctx, "could not pull image, using the one that is here", "image", ref, "err", err)
+		c.logger.WarnContext(ctx, "could not pull image, using the local copy", "image", ref, "err", err)
 		doubt = fmt.Sprintf("image %s could not be pulled: %v", ref, err)
 	}
 	if doubt == "" || digested(ref) || !c.x.Images.FromRegistry(ref) {

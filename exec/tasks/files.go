@@ -77,7 +77,7 @@ func file(dir, name, uid, gid string) (containers.File, error) {
 		}
 		n, err := strconv.Atoi(id.text)
 		if err != nil {
-			return f, fmt.Errorf("owner %q: want a number", id.text)
+			return f, fmt.Errorf("owner %q must be a numeric ID", id.text)
 		}
 		*id.to = n
 	}

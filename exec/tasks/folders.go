@@ -63,7 +63,7 @@ func (c *Controller) rememberFolders(ctx context.Context) {
 			err = c.x.Folders.Remember(volume, version, packed)
 		}
 		if err != nil {
-			c.logger.WarnContext(ctx, "could not note the files of a folder", "volume", volume, "err", err)
+			c.logger.WarnContext(ctx, "could not record the files of a deployed directory", "volume", volume, "err", err)
 		}
 	}
 }
@@ -124,7 +124,7 @@ func (c *Controller) leaveFolders(ctx context.Context) {
 				break
 			}
 			if err = other.updateFolder(ctx, volume); err != nil {
-				other.logger.WarnContext(ctx, "could not bring back the version of a folder", "volume", volume, "err", err)
+				other.logger.WarnContext(ctx, "could not restore the previous version of a deployed directory", "volume", volume, "err", err)
 			}
 			break
 		}

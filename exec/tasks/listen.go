@@ -168,7 +168,7 @@ func (c *Controller) sockets(ctx context.Context) (pid int, open Sockets, err er
 	}
 	if open, err = c.leadMesh(ctx, in.State.Pid, open); err != nil {
 		// The status says which port is not served, and the next look tries again.
-		c.logger.DebugContext(ctx, "could not lead the mesh to a socket", "err", err)
+		c.logger.DebugContext(ctx, "could not forward routing mesh traffic to a listening socket", "err", err)
 	}
 	return in.State.Pid, open, nil
 }

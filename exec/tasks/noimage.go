@@ -25,9 +25,9 @@ func explainPull(ref, service string, err error) error {
 	switch nowhere := errors.Is(err, transfer.ErrOnNoNode); {
 	case isFullID, errors.Is(err, registry.ErrImageID):
 		return fmt.Errorf("%s: %s: this node does not have it, and %w. Tag it on a node that has it, or build it again, "+
-			"and run `docker service update --image NAME %s`", noImage, ref, registry.ErrImageID, service)
+			"and run 'docker service update --image NAME %s'", noImage, ref, registry.ErrImageID, service)
 	case nowhere && pinned:
-		return fmt.Errorf("%s: %s: no reachable node has it. %s and run `docker service update --image %s %s`. If it is from a registry: %w",
+		return fmt.Errorf("%s: %s: no reachable node has it. %s and run 'docker service update --image %s %s'. If it is from a registry: %w",
 			noImage, ref, advice, name, service, err)
 	case errdefs.IsPermissionDenied(err):
 		return err

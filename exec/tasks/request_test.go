@@ -173,7 +173,7 @@ func TestRequest_RefusesWhatTheNodeCannotDo(t *testing.T) {
 		{"unknown mount", func(s *swarm.ContainerSpec) { s.Mounts[0].Type = "npipe" }, "invalid mount type: npipe"},
 		{"unknown field", func(s *swarm.ContainerSpec) { s.Env = []string{"A={{.Task.Color}}"} }, `expanding env "A={{.Task.Color}}"`},
 		{"broken template", func(s *swarm.ContainerSpec) { s.Hostname = "{{" }, `expanding hostname "{{"`},
-		{"endless template", func(s *swarm.ContainerSpec) { s.Hostname = `{{printf "%2000000d" 1}}` }, "template grows past"},
+		{"endless template", func(s *swarm.ContainerSpec) { s.Hostname = `{{printf "%2000000d" 1}}` }, "template output exceeds"},
 		{"foreign secret", func(s *swarm.ContainerSpec) { s.Secrets[0].SecretID = "s9" }, "secret key: not assigned to this node"},
 		{"secret of nobody", func(s *swarm.ContainerSpec) { s.Secrets[0].File.UID = "alice" }, `owner "alice": want a number`},
 	}

@@ -54,13 +54,13 @@ func (rs Resources) Describe() (all []swarm.GenericResource) {
 func (rs Resources) choose(want []swarm.GenericResource, used map[string]bool) (Resources, error) {
 	if _, missing := rs.match(want, nil); missing != "" {
 		if devicespec.IsKind(missing) {
-			return nil, errkind.Errorf(errdefs.ErrFailedPrecondition, "the node's CDI files have too few of %s", missing)
+			return nil, errkind.Errorf(errdefs.ErrFailedPrecondition, "the node's CDI files list too few devices of the kind %s", missing)
 		}
-		return nil, errkind.Errorf(errdefs.ErrFailedPrecondition, "swarm.generic_resources in the node file has too few of %s", missing)
+		return nil, errkind.Errorf(errdefs.ErrFailedPrecondition, "swarm.generic_resources in the node file lists too few resources of the kind %s", missing)
 	}
 	chosen, missing := rs.match(want, used)
 	if missing != "" {
-		return nil, errkind.Errorf(taskerr.ErrTemporary, "waiting for generic resource %s, which another task has", missing)
+		return nil, errkind.Errorf(taskerr.ErrTemporary, "waiting for generic resource %s, which another task is using", missing)
 	}
 	return chosen, nil
 }

@@ -31,8 +31,8 @@ func TestResources_GoToOneContainerAtATime(t *testing.T) {
 		{Resources{{Kind: "seat", Count: 3}}, "running", "[DOCKER_RESOURCE_SEAT=3] , 0 devices"},
 		{Resources{a}, "paused", "waiting for generic resource gpu=a,"},
 		{Resources{one, one}, "running", "waiting for generic resource gpu,"},
-		{Resources{{Kind: "seat", Count: 5}}, "exited", "too few of seat"},
-		{Resources{{Kind: "gpu", Name: "c"}}, "exited", "too few of gpu=c"},
+		{Resources{{Kind: "seat", Count: 5}}, "exited", "too few resources of the kind seat"},
+		{Resources{{Kind: "gpu", Name: "c"}}, "exited", "too few resources of the kind gpu=c"},
 	} {
 		used := usedResources([]container.Summary{{State: tt.other, Labels: map[string]string{labelTaskID: "t", labelspec.GenericResources: "gpu=a"}}})
 		chosen, err := node.choose(tt.reserved.Describe(), used)

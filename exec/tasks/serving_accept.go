@@ -27,7 +27,7 @@ func (h *hearing) lacksAccept(ctx context.Context, box ServingContainer, d *dema
 			h.clientPorts[p.Number] = box.connectAndClose(ctx, p)
 		}
 		if isQueued(box.PID, p.Number, h.clientPorts[p.Number]) {
-			return fmt.Sprintf("listens on port %s, but accepts no connection yet", p)
+			return fmt.Sprintf("listens on port %s, but does not accept connections yet", p)
 		}
 	}
 	return ""

@@ -54,7 +54,7 @@ func (box ServingContainer) Connect(ctx context.Context, to netip.AddrPort) (pro
 	defer cancel()
 	conn, err := box.dial(ctx, to)
 	if err != nil {
-		return fmt.Sprintf("accepts no connection at %s: %s", to, cause(err))
+		return fmt.Sprintf("does not accept connections at %s: %s", to, cause(err))
 	}
 	_ = conn.Close()
 	return ""
@@ -67,9 +67,9 @@ func (box ServingContainer) Ask(ctx context.Context, at netip.Addr, c ServingChe
 	status, _, err := box.get(ctx, at, c)
 	switch {
 	case err != nil:
-		return fmt.Sprintf("does not answer its check %s: %s", c.Path, cause(err))
+		return fmt.Sprintf("does not respond to its HTTP check %s: %s", c.Path, cause(err))
 	case status >= http.StatusBadRequest:
-		return fmt.Sprintf("answers its check %s with status %d", c.Path, status)
+		return fmt.Sprintf("responds to its HTTP check %s with status %d", c.Path, status)
 	}
 	return ""
 }
@@ -155,7 +155,7 @@ func cause(err error) string {
 		return errno.Error()
 	}
 	if errors.Is(err, context.DeadlineExceeded) || errors.Is(err, os.ErrDeadlineExceeded) {
-		return "no answer within " + answerTimeout.String()
+		return "no response within " + answerTimeout.String()
 	}
-	return "the connection has ended without a valid answer"
+	return "the connection was closed without a valid response"
 }

@@ -33,8 +33,8 @@ func (c *Controller) awaitPath(ctx context.Context, id string) error {
 			if err := c.Shutdown(ctx); err != nil {
 				return err
 			}
-			return fmt.Errorf("%w: no other node reaches it on network %s. Let the firewalls pass the data port, "+
-				"UDP 4789 by default, and see 'skep network check %[2]s'", taskerr.ErrUnfit, network)
+			return fmt.Errorf("%w: no other node can reach the task on network %s. Open the data path port in the firewalls "+
+				"(UDP 4789 by default), and run 'skep network check %[2]s'", taskerr.ErrUnfit, network)
 		}
 		if err := pace.Pause(ctx, listenFirst); err != nil {
 			return err

@@ -94,8 +94,8 @@ func TestAsk_WantsAGoodAnswerInEachProtocol(t *testing.T) {
 		}
 		to := netip.MustParseAddrPort(s.Listener.Addr().String())
 		for path, want := range map[string]string{
-			"/up?deep=1": "", "/moved": "", "/broken": "answers its check /broken with status 503",
-			"/silent": "does not answer its check /silent: the connection has ended without a valid answer",
+			"/up?deep=1": "", "/moved": "", "/broken": "responds to its HTTP check /broken with status 503",
+			"/silent": "does not respond to its HTTP check /silent: the connection was closed without a valid response",
 		} {
 			if got := box.Ask(t.Context(), to.Addr(), tasks.ServingCheck{Port: to.Port(), Host: "shop.test", Path: path, Protocol: protocol}); got != want {
 				t.Errorf("%s %s: got %q, want %q", protocol, path, got, want)

@@ -134,7 +134,7 @@ func standIn(m mount.Mount, scratch Scratch) mount.Mount {
 }
 
 // ErrTrialEnded reports a trial whose program has ended by itself.
-var ErrTrialEnded = errors.New("the service's program ended")
+var ErrTrialEnded = errors.New("the service's program exited")
 
 // Start starts the container.
 func (t *Trial) Start(ctx context.Context) error { return t.c.x.Containers.StartInTurn(ctx, t.ID) }

@@ -112,7 +112,7 @@ func TestRecover_SaysThatADamagedJournalLeavesNoWholeCopy(t *testing.T) {
 	p.interrupt(t, "large")
 	writeAt(t, filepath.Join(treesync.StateDir(p.to), "journal"), 500, []byte("damage"))
 	_, err := treesync.Recover(p.to)
-	wantError(t, err, "no longer whole")
+	wantError(t, err, "no longer consistent")
 	if note, noteErr := treesync.Note(p.to); len(note) > 0 || noteErr != nil {
 		t.Fatalf("the note is %q, %v", note, noteErr)
 	}

@@ -27,7 +27,7 @@ const baseDir = "base"
 const detachedNote = "detached"
 
 // ErrNoBase is the error for a copy whose base is missing, unfinished, or older than its earlier states.
-var ErrNoBase = errors.New("the copy has no second tree for its earlier states")
+var ErrNoBase = errors.New("the base directory for the copy's earlier states is missing, incomplete or outdated")
 
 // Base returns the base of a copy, which may not exist.
 func (d ReplicaDir) Base() ReplicaDir { return Detached(d.file(baseDir)) }

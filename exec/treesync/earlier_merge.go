@@ -98,7 +98,7 @@ func (s *sources) read(p part, visit func(offset int64, data []byte) error) (err
 	}
 	data := s.buf[:min(p.length, fstree.SpanSize)]
 	if _, err = s.file.ReadAt(data, p.at); errors.Is(err, io.EOF) || int64(len(data)) != p.length {
-		return fmt.Errorf("%w: %s ends early", ErrRecordDamaged, p.source)
+		return fmt.Errorf("%w: %s is truncated", ErrRecordDamaged, p.source)
 	}
 	if err != nil {
 		return err

@@ -159,7 +159,7 @@ func (r *restorer) put(ctx context.Context, f *former) error {
 }
 
 func tooShort(path string) error {
-	return fmt.Errorf("%w: %.300q is shorter than an earlier state needs it", ErrRecordDamaged, path)
+	return fmt.Errorf("%w: %.300q is too short to restore an earlier state from", ErrRecordDamaged, path)
 }
 
 // take hard-links a file that the restored state has whole into the new tree, and reports whether it did.

@@ -100,7 +100,7 @@ func TestEarlier_ARoundWithoutRoomGoesOnUnlessTheStateIsNeeded(t *testing.T) {
 	states := map[string]treetest.Description{"changed": treetest.Describe(t, p.to)}
 	must(t, os.Truncate(table, 1))
 	_, _, err := p.try(t.Context(), "truncated")
-	wantError(t, err, "keep the state before this round")
+	wantError(t, err, "save the copy's state before this sync")
 	p.wantCopy(t, states)
 
 	p.receive.Keep = keeping(false)

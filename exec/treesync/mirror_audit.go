@@ -21,7 +21,7 @@ const (
 )
 
 // errMissed ends a snapshot whose audit has found such a write. The mirror may lack others.
-var errMissed = errors.New("the kernel has left a write unreported")
+var errMissed = errors.New("the kernel did not report a write to the volume")
 
 // audit is the progress in one file.
 type audit struct {

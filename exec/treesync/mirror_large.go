@@ -127,7 +127,7 @@ func (l *largeFiles) missed() {
 	}
 	if l.misses++; l.misses >= maxMisses {
 		l.stopTracing()
-		l.untraced = errors.New("the kernel has left writes unreported")
+		l.untraced = errors.New("the kernel did not report some writes to the volume")
 	}
 }
 

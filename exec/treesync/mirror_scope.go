@@ -16,7 +16,7 @@ const (
 )
 
 // errLinks ends a pass over a part of the tree, which cannot know all names of a file.
-var errLinks = errors.New("files with hard links change")
+var errLinks = errors.New("files with hard links are changing")
 
 // scope decides how much of the tree a pass looks at. The first pass of a snapshot walks all of it. If it has many
 // files, that walk sets a watch, and the other passes visit only the paths that the watch names.

@@ -223,7 +223,7 @@ func TestRound_MendsACopyThatHasChanged(t *testing.T) {
 		_, _, err = s.try(t.Context(), "instant")
 		s.send.View.Close()
 	}
-	wantError(t, err, "database", "compares all")
+	wantError(t, err, "database", "will compare all")
 	s.refresh(nil)
 }
 

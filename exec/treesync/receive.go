@@ -81,7 +81,7 @@ func (r *receiver) greet(o ReceiveOptions) error {
 		return err
 	}
 	if h.Oldest > protocolVersion || h.Newest < protocolVersion {
-		return fmt.Errorf("the sender speaks versions %d to %d of the protocol, and this node %d: update the older node", h.Oldest, h.Newest, protocolVersion)
+		return fmt.Errorf("the sender supports versions %d to %d of the sync protocol, but this node uses version %d; update the older node", h.Oldest, h.Newest, protocolVersion)
 	}
 	err := checkNote(h.Note, h.Live)
 	if err == nil && o.Accept != nil {
@@ -97,7 +97,7 @@ func (r *receiver) greet(o ReceiveOptions) error {
 	r.whole = len(note) > 0
 	writesLive := h.Live && !o.Dry
 	if r.whole && writesLive {
-		return errors.New("the copy is whole, and would not be after a live round")
+		return errors.New("the copy is consistent, and a sync without a snapshot would make it inconsistent")
 	}
 	last := ReplicaDir(r.dir).openManifest(h.Source)
 	last.close()
@@ -208,7 +208,7 @@ func (r *receiver) check(path string, part *Record) error {
 	if err != nil || bytes.Equal(r.hasher.Append(nil, part.Offset, data), part.Sum) {
 		return err
 	}
-	return errors.Join(fmt.Errorf("%w, so the next round compares all of it", differs(path)), ReplicaDir(r.dir).drop(manifestFile))
+	return errors.Join(fmt.Errorf("%w, so the next sync will compare all files", differs(path)), ReplicaDir(r.dir).drop(manifestFile))
 }
 
 // extent returns the length of a record that is a part of a file.

@@ -153,7 +153,7 @@ func (r *RecordReader) read(n int) error {
 	r.buf = slices.Grow(r.buf[:0], n)[:n]
 	_, err := io.ReadFull(r.from, r.buf)
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
-		return fmt.Errorf("%w: it ends early", ErrRecordDamaged)
+		return fmt.Errorf("%w: it is truncated", ErrRecordDamaged)
 	}
 	return err
 }

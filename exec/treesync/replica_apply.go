@@ -152,7 +152,7 @@ func (a *Applier) write(r *Record) error {
 		return err
 	}
 	if !bytes.Equal(a.hasher.Append(nil, r.Offset, written), r.Sum) {
-		return fmt.Errorf("%w: %.300q has a wrong sum at byte %d", ErrRecordDamaged, node.Path, r.Offset)
+		return fmt.Errorf("%w: %.300q has a wrong checksum at byte %d", ErrRecordDamaged, node.Path, r.Offset)
 	}
 	if a.unsent += len(r.Data); a.unsent >= 8<<20 || r.Offset+int64(len(r.Data)) == node.Size {
 		a.unsent = 0

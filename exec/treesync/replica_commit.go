@@ -103,7 +103,7 @@ func (r *Round) keep(ctx context.Context, j *journal, note []byte, fits func() e
 		err = errors.Join(err, removeState(saved))
 	}
 	if ctx.Err() != nil || needed {
-		return fmt.Errorf("keep the state before this round: %w", err)
+		return fmt.Errorf("save the copy's state before this sync: %w", err)
 	}
 	// A copy that is up to date matters more than its past. Without this state the older ones are of no use.
 	return errors.Join(r.dir.forgetEarlier(), j.Sync(), fits())
@@ -138,5 +138,5 @@ func awaitTick(dir string) error {
 		}
 		time.Sleep(time.Millisecond) //nolint:forbidigo // the kernel's clock has no event to wait for
 	}
-	return errors.New("the times of files on this disk do not advance")
+	return errors.New("file timestamps on this disk do not advance")
 }

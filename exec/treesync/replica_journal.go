@@ -49,7 +49,7 @@ func (r *Round) newJournal(header journalHeader, hasher Hasher) (*journal, error
 // Put checks a change and notes it.
 func (j *journal) Put(r *Record) error {
 	if r.Kind == KindData && !bytes.Equal(j.hasher.Append(nil, r.Offset, r.Data), r.Sum) {
-		return fmt.Errorf("%w: a block has a wrong sum", ErrRecordDamaged)
+		return fmt.Errorf("%w: a block has a wrong checksum", ErrRecordDamaged)
 	}
 	if r.Kind == KindCreate || r.Kind == KindUpdate {
 		if err := j.try(*r.Entry); err != nil {
@@ -106,7 +106,7 @@ func (d ReplicaDir) replay(seal func() error) error {
 		if dropErr := d.drop(noteFile); dropErr != nil {
 			return errors.Join(err, dropErr)
 		}
-		return errors.Join(fmt.Errorf("the copy in %s is no longer whole: %w", d, err), d.drop(journalFile))
+		return errors.Join(fmt.Errorf("the copy in %s is no longer consistent: %w", d, err), d.drop(journalFile))
 	}
 	if err != nil {
 		return err

@@ -8,7 +8,7 @@ import (
 )
 
 // ErrNoRoom is wrapped by the errors for a disk that is too full.
-var ErrNoRoom = errors.New("not enough room")
+var ErrNoRoom = errors.New("not enough disk space")
 
 // checkEvery is how many bytes are written between two looks at the disk.
 const checkEvery = 8 << 20

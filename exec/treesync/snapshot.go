@@ -23,7 +23,7 @@ const (
 )
 
 // errOverdue ends a freeze.
-var errOverdue = errors.New("the time for the freeze is over")
+var errOverdue = errors.New("the tasks were frozen for the maximum time")
 
 // Freeze stops all writers of a directory until thaw is called. If it fails, it leaves none stopped.
 // Its context ends with the pause.
@@ -66,7 +66,7 @@ func (s *snapshot) take(ctx context.Context) (instant time.Time, err error) {
 		}
 		known := s.costliest().freezes
 		if expected := known.predict(rehearsal); expected > s.maxPause {
-			return instant, s.tooLong("the tasks were not frozen, since it would have taken about " + rounded(expected))
+			return instant, s.tooLong("the tasks were not frozen, since the snapshot would have taken about " + rounded(expected))
 		}
 		patience := s.maxPause
 		if attempt < attempts {
@@ -81,7 +81,7 @@ func (s *snapshot) take(ctx context.Context) (instant time.Time, err error) {
 			return instant, nil
 		case overdue && usedWholePause:
 			s.remember(known.afterFailure(rehearsal, frozen))
-			return instant, s.tooLong("the tasks were thawed after " + s.maxPause.String())
+			return instant, s.tooLong("the tasks were unfrozen after " + s.maxPause.String())
 		case errors.Is(err, errMissed):
 			for _, m := range s.mirrors {
 				m.scope.close() // Files that no longer change have to be compared, too.
@@ -124,7 +124,7 @@ func (s *snapshot) finish(ctx context.Context, patience time.Duration) (instant 
 	end, err := s.freeze(ctx)
 	timedOut := ctx.Err() != nil && time.Since(asked) >= s.maxPause
 	if err != nil && timedOut {
-		return instant, 0, errkind.Errorf(ErrPause, "%v: the tasks did not come to a halt within max_pause (%s): %v", ErrPause, s.maxPause, err)
+		return instant, 0, errkind.Errorf(ErrPause, "%v: the tasks could not be frozen within max_pause (%s): %v", ErrPause, s.maxPause, err)
 	}
 	if err != nil {
 		return instant, 0, err

@@ -84,9 +84,9 @@ func (m *Mirror) explain() (cause, cure string) {
 		return "each changed file has to be compared as a whole, because " + untraced.Error(),
 			"move the volume to a node with Linux 5.15 or later that allows tracing"
 	case m.cost.walking > half && errors.Is(m.scope.unwatched, writes.ErrManyDirs):
-		return "all of its files have to be listed, because " + writes.ErrManyDirs.Error(), "raise that sysctl"
+		return "all files of the volume have to be scanned, because " + writes.ErrManyDirs.Error(), "raise that sysctl"
 	case m.cost.walking > half && m.scope.unwatched != nil:
-		return "all of its files have to be listed, because " + m.scope.unwatched.Error(), "keep the idle files in a volume of their own"
+		return "all files of the volume have to be scanned, because " + m.scope.unwatched.Error(), "move rarely changed files to a separate volume"
 	}
 	return "the tasks write about as fast as the disk can copy", "give the node a faster disk"
 }
@@ -103,7 +103,7 @@ func (s *snapshot) remember(f freezes) {
 
 func (s *snapshot) tooLong(outcome string) error {
 	cause, cure := s.costliest().explain()
-	return fmt.Errorf("%w: %s: %s. Raise the volume's option max_pause, or %s. A backup with dump: needs no freeze", ErrPause, outcome, cause, cure)
+	return fmt.Errorf("%w: %s: %s. Raise the volume's option max_pause, or %s. A backup that uses 'dump:' does not freeze the tasks", ErrPause, outcome, cause, cure)
 }
 
 // publishHealth names a long freeze only for the mirror that causes it, and only if no error does.

@@ -21,7 +21,7 @@ func Stamps(ctx context.Context, dir string) (digest string, settled time.Time, 
 	sum := sha256.New()
 	err = walk(ctx, tree, func(e *fstree.Entry) error {
 		if !tree.SettledAt(e, time.Now().Add(fstree.Margin)) {
-			return fmt.Errorf("the times of %q may not show a change", e.Path)
+			return fmt.Errorf("the timestamps of %q are too recent to detect a change reliably", e.Path)
 		}
 		if at := time.Unix(e.Stamp.Ctime.Sec, e.Stamp.Ctime.Nsec).Add(fstree.Margin); at.After(settled) {
 			settled = at

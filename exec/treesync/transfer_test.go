@@ -132,7 +132,7 @@ func TestReceive_Refuses(t *testing.T) {
 		wantError(t, receiveErr, words...)
 		p.wantCopy(t, old)
 	}
-	refused(*p, "", "the copy is whole")
+	refused(*p, "", "the copy is consistent")
 	q := *p
 	q.receive.Accept = func(note []byte) error { return errors.New("not " + string(note)) }
 	refused(q, "new", "not new")

@@ -36,7 +36,7 @@ type View struct {
 // View opens a view of the last snapshot, which the caller closes.
 func (m *Mirror) View(ctx context.Context) (v *View, err error) {
 	if !m.whole {
-		return nil, errors.New("the mirror is of no one instant")
+		return nil, errors.New("the volume's mirror does not hold a consistent snapshot")
 	}
 	v = &View{mirror: m, state: m.state, pasts: map[string]past{}, originals: m.partial.newOriginals(), cancel: func(error) {}}
 	for path, f := range m.large.byPath {

@@ -23,11 +23,11 @@ type Key struct {
 
 // ParseKeys returns the public keys of a text in PEM, at least one.
 func ParseKeys(name string, text []byte) ([]Key, error) {
-	const want = "want -----BEGIN PUBLIC KEY-----, as in cosign.pub"
+	const want = "expected -----BEGIN PUBLIC KEY-----, as in cosign.pub"
 	var keys []Key
 	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
 		if block.Type != "PUBLIC KEY" {
-			return nil, fmt.Errorf("%s: has %.60q; %s", name, block.Type, want)
+			return nil, fmt.Errorf("%s: contains a PEM block of type %.60q; %s", name, block.Type, want)
 		}
 		public, err := x509.ParsePKIXPublicKey(block.Bytes)
 		if err != nil {
@@ -37,11 +37,11 @@ func ParseKeys(name string, text []byte) ([]Key, error) {
 		case *ecdsa.PublicKey, *rsa.PublicKey, ed25519.PublicKey:
 			keys = append(keys, Key{name, public, string(block.Bytes)})
 		default:
-			return nil, fmt.Errorf("%s: has a key of another kind; want ECDSA, RSA or Ed25519", name)
+			return nil, fmt.Errorf("%s: unsupported key type; expected ECDSA, RSA or Ed25519", name)
 		}
 	}
 	if len(keys) == 0 {
-		return nil, fmt.Errorf("%s: has no key; %s", name, want)
+		return nil, fmt.Errorf("%s: contains no key; %s", name, want)
 	}
 	return keys, nil
 }

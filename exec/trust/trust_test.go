@@ -90,7 +90,7 @@ func TestKey_OfOtherKinds(t *testing.T) {
 
 func TestParseKeys_SaysWhatIsRight(t *testing.T) {
 	for _, text := range []string{"", "-----BEGIN ENCRYPTED SIGSTORE PRIVATE KEY-----\nAAAA\n-----END ENCRYPTED SIGSTORE PRIVATE KEY-----\n"} {
-		if _, err := ParseKeys("k", []byte(text)); err == nil || !strings.Contains(err.Error(), "want -----BEGIN PUBLIC KEY") {
+		if _, err := ParseKeys("k", []byte(text)); err == nil || !strings.Contains(err.Error(), "expected -----BEGIN PUBLIC KEY") {
 			t.Errorf("%q: %v", text, err)
 		}
 	}

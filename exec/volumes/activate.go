@@ -95,14 +95,14 @@ func (s *Store) source(ref Ref, from Source, h Held) (metadata, error) {
 		if h.Role == Closed || isWholeCopy {
 			return s.metadataOf(h), nil
 		}
-		return metadata{}, refuse("this node has no whole copy of volume %s", ref.Name)
+		return metadata{}, refuse("this node has no complete copy of volume %s", ref.Name)
 	case FromBackup:
 		u, ok := s.Slot(ref.ID, Unpacked)
 		isWhole := ok && u.Taken != 0
 		if isWhole && u.Epoch <= ref.Epoch {
 			return s.metadataOf(u), nil
 		}
-		return metadata{}, refuse("this node has no whole unpacked backup of volume %s", ref.Name)
+		return metadata{}, refuse("this node has no completely unpacked backup of volume %s", ref.Name)
 	default:
 		return metadata{}, errkind.Errorf(errdefs.ErrInvalidArgument, "unknown origin %q of volume %s", from.Origin, ref.Name)
 	}
@@ -119,13 +119,13 @@ func (s *Store) emptySource(ref Ref, h Held) (metadata, error) {
 	case wasHome && !vanished(h.Data):
 		return s.metadataOf(h), nil // it is this very volume, from an earlier epoch
 	case h.Role == Copy:
-		return metadata{}, refuse("volume %s is not made anew: this node has a copy of it", ref.Name)
+		return metadata{}, refuse("cannot create volume %s empty: this node has a copy of its data", ref.Name)
 	case v != nil && len(v.metadata.Options) > 0:
 		return s.localSource(ref.Name) // which refuses it, and says why
 	case ofSwarm && hasData(s.placeOf(v.metadata)):
-		return metadata{}, refuse("this node has data of an earlier volume %s: to use it, run skep volume promote %[1]s", ref.Name)
+		return metadata{}, refuse("this node has data from a previous volume named %s; to use that data, run 'skep volume promote %[1]s'", ref.Name)
 	case hasData(filepath.Join(s.dir, ref.Name)):
-		return metadata{}, refuse("this node has another volume %s with data: to use it, run %s", ref.Name, s.adoptHint(ref.Name))
+		return metadata{}, refuse("this node already has a different volume named %s that contains data; to use that data, run '%s'", ref.Name, s.adoptHint(ref.Name))
 	case v != nil && s.vanished(v.metadata):
 		// Only its metadata is left.
 		if err := s.drop(v.metadata); err != nil {
@@ -146,7 +146,7 @@ func (s *Store) keptSource(name, key string) (metadata, error) {
 			return n, s.visits.checkUnused(n.Name)
 		}
 	}
-	return metadata{}, refuse("this node no longer has the data that was chosen for volume %s: see skep volume ls --all", name)
+	return metadata{}, refuse("this node no longer has the data that was chosen for volume %s; see 'skep volume ls --all'", name)
 }
 
 func (cat *catalog) localSource(name string) (metadata, error) {
@@ -154,7 +154,7 @@ func (cat *catalog) localSource(name string) (metadata, error) {
 	case v == nil:
 		return metadata{}, refuse("this node has no local volume %s", name)
 	case len(v.metadata.Options) > 0:
-		return metadata{}, refuse("the local volume %s has mount options, so its data is not this node's to move: remove it, or choose another name", name)
+		return metadata{}, refuse("the local volume %s has mount options, so Skep cannot move its data; remove the volume, or choose another name", name)
 	default:
 		return v.metadata, nil
 	}
@@ -191,9 +191,9 @@ func (s *Store) makeWay(n metadata, name string, h Held, chosen bool) error {
 // missing is the error for a home that is not here.
 func (s *Store) missing(name string) error {
 	if s.vols[name] != nil {
-		return refuse("volume %s on this node is not the swarm's: if it has the right data, run %s", name, s.adoptHint(name))
+		return refuse("volume %s on this node is not the swarm volume of that name; if it has the right data, run '%s'", name, s.adoptHint(name))
 	}
-	return refuse("the data of volume %s is not on this node, and it is not made anew: see skep volume ls", name)
+	return refuse("the data of volume %s is not on this node, and Skep will not replace it with an empty volume; see 'skep volume ls'", name)
 }
 
 func (s *Store) adoptHint(name string) string {

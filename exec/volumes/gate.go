@@ -102,9 +102,9 @@ func (s *Store) admitLocked(g Grant) error {
 	case c.ID != "" && s.vanished(v.metadata):
 		return lacksData(g.Name)
 	case c.Role == Closed:
-		return refuse("volume %s is closed on this node, because it moves to another: see skep volume ls", g.Name)
+		return refuse("volume %s is closed on this node for a move to another node, and cannot be mounted; see 'skep volume ls'", g.Name)
 	case g.Epoch != 0 && g.Epoch != c.Epoch:
-		return refuse("this node has volume %s in epoch %d, and the task was given epoch %d", g.Name, c.Epoch, g.Epoch)
+		return refuse("volume %s has moved or changed since the task was assigned: this node has epoch %d, but the task expects epoch %d", g.Name, c.Epoch, g.Epoch)
 	}
 	return nil
 }
@@ -222,7 +222,7 @@ func (all visits) checkAlone(v *Visit, g Grant) error {
 			return temporary("waiting for volume %s: container %.12s writes to it; stop that container, or mount the volume read-only in it", g.Name, other.Container)
 		case !v.Task && !other.grant(g.Name).Shared:
 			return errkind.Errorf(errdefs.ErrConflict,
-				"volume %s has one writer, the task in container %.12s: mount it read-only (%[1]s:PATH:ro), use docker exec, or scale that service to 0 first", g.Name, other.Container)
+				"volume %s allows only one writer, currently the task in container %.12s; mount it read-only (%[1]s:PATH:ro), use 'docker exec', or scale the task's service to 0 first", g.Name, other.Container)
 		}
 	}
 	return nil
@@ -270,7 +270,7 @@ func (s *Store) Leave(v *Visit) {
 			continue
 		}
 		if err := s.noteEmpty(h, h.Empty() || h.LeftEmpty && treesync.Bare(h.Data)); err != nil {
-			s.cfg.Logger.Warn("could not note whether a volume is empty", "volume", h.Name, "err", err)
+			s.cfg.Logger.Warn("could not record whether a volume is empty", "volume", h.Name, "err", err)
 		}
 		s.reindex()
 	}
@@ -305,7 +305,7 @@ func (s *Store) lapsed(name string) bool {
 
 // takesNoWrites refuses any change to the data of a home that has lapsed. The volume may go on elsewhere without it.
 func takesNoWrites(name string) error {
-	return temporary("volume %s takes no writes here now: this node shuts down, or its lease is over; skep volume ls shows where it goes on", name)
+	return temporary("volume %s is not writable on this node: the node is shutting down, or its lease on the volume has expired; run 'skep volume ls' to see the volume's home node", name)
 }
 
 func (all visits) checkUnused(name string) error {

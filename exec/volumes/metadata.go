@@ -37,7 +37,7 @@ func (d *disk) load(name string) (*metadata, error) {
 		return n, nil
 	case !d.straighten(dir, n):
 		// They belong elsewhere, but not because of a change of role. Somebody may have renamed the directory.
-		err = fmt.Errorf("its note is of %q", n.Name)
+		err = fmt.Errorf("its metadata belongs to volume %q", n.Name)
 	case n.Swarm == nil:
 		return n, nil // it was being set aside, and now is
 	default:
@@ -99,7 +99,7 @@ func parseMetadata(dir string) (*metadata, error) {
 	c := n.Swarm
 	validClaim := c == nil || valid(c.ID) && slices.Contains([]Role{Home, Closed, Copy, Unpacked}, c.Role)
 	if !valid(n.Name) || !validClaim {
-		return nil, fmt.Errorf("its note of %q is not valid", n.Name)
+		return nil, fmt.Errorf("the metadata of volume %q is not valid", n.Name)
 	}
 	return &n, nil
 }

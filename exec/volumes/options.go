@@ -84,7 +84,7 @@ func (m *Mount) readFlags(o string) (why string) {
 		f, ok := mountFlags[opt]
 		switch {
 		case slices.Contains(propagations, opt):
-			return "mount propagation " + opt + " is not supported by this node: a container's mounts are its own"
+			return "mount propagation " + opt + " is not supported by this node: a container's volume mounts are private"
 		case !ok && opt != "":
 			data = append(data, opt)
 		case f.clear:
@@ -128,7 +128,7 @@ func (m *Mount) findServer() (why string) {
 		return true
 	})
 	if m.Host == "" {
-		return "missing server of the " + m.Type + " volume: name it with o=addr=SERVER"
+		return "missing server of the " + m.Type + " volume: specify it with o=addr=SERVER"
 	}
 	m.Data = strings.Join(rest, ",")
 	return ""

@@ -44,7 +44,7 @@ func (s *Store) mayPark(v *Visit) error {
 			writesAside := writes && aside.Data == s.Path(name)
 			if writesAside && s.cfg.Pinned(aside) {
 				return errkind.Errorf(errdefs.ErrConflict,
-					"the state before a large loss depends on the files of volume %s: mount it read-only (%[1]s:PATH:ro), or promote or discard that state first (see skep status)", name)
+					"cannot write to volume %s: its files are needed to restore the state from before a large loss of data; mount it read-only (%[1]s:PATH:ro), or promote or discard that state first (see 'skep status')", name)
 			}
 		}
 	}
@@ -106,11 +106,11 @@ func (s *Store) unparkLocked(name string) {
 	p := v.parked
 	work := filepath.Join(s.placeOf(v.metadata), workDir)
 	if p.written {
-		s.cfg.Logger.Warn("the earlier states of a volume that was set aside end, because a container may have changed it", "volume", name)
+		s.cfg.Logger.Warn("deleting the earlier states of a standby copy that was kept as a local volume, because a container may have changed it", "volume", name)
 		s.Deletions.inBackground(func() { _ = os.RemoveAll(p.dir) })
 	} else if err := s.move(p.dir, work); err != nil && exists(p.dir) {
 		// They are still good, so they stay parked, and the end of the next visit tries again.
-		s.cfg.Logger.Warn("could not bring back the earlier states of a volume that was set aside", "volume", name, "err", err)
+		s.cfg.Logger.Warn("could not restore the earlier states of a standby copy that was kept as a local volume", "volume", name, "err", err)
 		return
 	}
 	v.parked = nil

@@ -179,7 +179,7 @@ func (s *Store) SetMirrorAside(home Ref) error {
 		}
 		s.enter(meta)
 		if err := unix.Rename(s.MirrorData(home.ID), s.Path(meta.Name)); err != nil { // it replaces the empty directory
-			return fmt.Errorf("set the mirror of volume %s aside: %w", home.Name, err)
+			return fmt.Errorf("move the mirror of volume %s out of the way: %w", home.Name, err)
 		}
 		return errors.Join(durable.SyncDir(s.placeOf(meta)), s.discard(s.Mirror(home.ID)))
 	})

@@ -106,7 +106,7 @@ func (d *disk) move(from, to string) error {
 		return err
 	}
 	if exists(to) {
-		return fmt.Errorf("move %s: %s is in the way", from, to)
+		return fmt.Errorf("move %s: %s already exists", from, to)
 	}
 	if err := os.Rename(from, to); err != nil {
 		return err

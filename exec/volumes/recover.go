@@ -34,7 +34,7 @@ func (d *disk) straighten(dir string, n *metadata) bool {
 		return false
 	}
 	if err := d.move(dir, d.placeOf(*n)); err != nil {
-		d.log.Warn("could not move a volume to its place", "dir", dir, "err", err)
+		d.log.Warn("could not move a volume to its correct directory", "dir", dir, "err", err)
 		return false
 	}
 	d.tidy(dir)

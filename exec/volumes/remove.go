@@ -37,7 +37,7 @@ func (s *Store) Remove(_ context.Context, name string, force bool) error {
 	inSwarm := func() bool { return s.cfg.InSwarm != nil && s.cfg.InSwarm() }
 	// In a swarm only the leader removes such a volume, because it knows of the record, the tasks and the copies.
 	if v.metadata.Swarm != nil && (!force || inSwarm()) {
-		return errkind.Errorf(errdefs.ErrConflict, "remove %s: it is a volume of the swarm: run docker volume rm %[1]s on a manager, or use --force once this node is in no swarm", name)
+		return errkind.Errorf(errdefs.ErrConflict, "remove %s: it is a swarm volume; run 'docker volume rm %[1]s' on a manager, or use --force after this node has left the swarm", name)
 	}
 	if len(v.users) > 0 {
 		ids := slices.Sorted(maps.Keys(v.users))

@@ -167,7 +167,7 @@ func (r Ref) check() error {
 }
 
 func contradicts(h Held, ref Ref, role Role) error {
-	return refuse("this node has volume %s as %s in epoch %d, not as %s in epoch %d", h.Name, h.Role, h.Epoch, role, ref.Epoch)
+	return refuse("the request does not match volume %s on this node: the node has it as %s in epoch %d, but the request expects it as %s in epoch %d", h.Name, h.Role, h.Epoch, role, ref.Epoch)
 }
 
 func refuse(format string, args ...any) error {

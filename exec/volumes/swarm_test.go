@@ -157,10 +157,10 @@ func TestRoles_RefuseWhatTheDiskContradicts(t *testing.T) {
 	}
 	for _, c := range []change{
 		{name: "new over data", has: []Role{""}, do: activate(FromNothing), want: "skep volume adopt pg --node"},
-		{name: "new over a copy", has: []Role{Copy}, do: activate(FromNothing), want: "not made anew"},
-		{name: "no home", do: activate(FromHome), want: "not made anew"},
-		{name: "open home as copy", has: []Role{Home}, do: activate(FromCopy), want: "no whole copy"},
-		{name: "no backup", has: []Role{Home}, do: activate(FromBackup), want: "no whole unpacked"},
+		{name: "new over a copy", has: []Role{Copy}, do: activate(FromNothing), want: "cannot create volume pg empty"},
+		{name: "no home", do: activate(FromHome), want: "will not replace it with an empty volume"},
+		{name: "open home as copy", has: []Role{Home}, do: activate(FromCopy), want: "no complete copy"},
+		{name: "no backup", has: []Role{Home}, do: activate(FromBackup), want: "no completely unpacked"},
 		{name: "late activation", has: []Role{Closed}, do: func(s *Store) error { return s.Activate(at(1), Source{Origin: FromCopy}) }, want: "as closed"},
 		{name: "demote open home", has: []Role{Home}, do: func(s *Store) error { return s.Demote(at(1), 1) }, want: "as home"},
 		{name: "drop other epoch", has: []Role{Home}, do: func(s *Store) error { return s.Drop(at(2), Home) }, want: "epoch 1"},

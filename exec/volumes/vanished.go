@@ -22,5 +22,5 @@ func (x *index) Present() []Held {
 }
 
 func lacksData(name string) error {
-	return refuse("the directory of volume %s is missing on this node, and it is not made anew: see skep volume ls", name)
+	return refuse("the directory of volume %s is missing on this node, and Skep will not replace it with an empty one; see 'skep volume ls'", name)
 }

@@ -116,14 +116,14 @@ func Open(cfg Config) (*Store, error) {
 			continue
 		}
 		if n, err := s.load(e.Name()); err != nil {
-			cfg.Logger.Warn("left out volume", "volume", e.Name(), "err", err)
+			cfg.Logger.Warn("skipped a volume that could not be loaded", "volume", e.Name(), "err", err)
 		} else if n != nil {
 			s.vols[n.Name] = newEntry(*n)
 		}
 	}
 	for _, dir := range hiddenDirs(cfg.Dir) {
 		if err := s.change(func() error { return s.loadHidden(dir) }); err != nil {
-			cfg.Logger.Warn("left out the copy of a volume", "dir", dir, "err", err)
+			cfg.Logger.Warn("skipped a volume copy that could not be loaded", "dir", dir, "err", err)
 		}
 	}
 	s.reindex()
@@ -183,7 +183,7 @@ func (s *Store) Create(ctx context.Context, req volume.CreateRequest) (volume.Vo
 	defer s.mu.Unlock()
 	if v := s.vols[n.Name]; v != nil {
 		if len(req.DriverOpts) > 0 && !maps.Equal(req.DriverOpts, v.metadata.Options) {
-			s.cfg.Logger.WarnContext(ctx, "kept the options that a volume was made with", "volume", n.Name)
+			s.cfg.Logger.WarnContext(ctx, "ignored new options for a volume that already exists", "volume", n.Name)
 		}
 		return s.show(v), nil
 	}
@@ -198,7 +198,7 @@ func (s *Store) Create(ctx context.Context, req volume.CreateRequest) (volume.Vo
 
 func check(req *volume.CreateRequest) error {
 	if req.Driver == SwarmDriver {
-		return errkind.Errorf(errdefs.ErrInvalidArgument, "this node is not the home of a volume %q of the swarm: create it on a manager, and mount it in a service", req.Name)
+		return errkind.Errorf(errdefs.ErrInvalidArgument, "this node is not the home node of a swarm volume %q; create the volume on a manager and mount it in a service", req.Name)
 	}
 	if req.Driver != "" && req.Driver != "local" {
 		return errkind.Errorf(errdefs.ErrNotFound, "plugin %q not found", req.Driver)

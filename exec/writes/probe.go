@@ -98,7 +98,7 @@ func (t *Tracer) try(inode uint64, a attempt) error {
 
 func heardIf(heard bool) error {
 	if !heard {
-		return errors.New("no event came")
+		return errors.New("no trace event was received")
 	}
 	return nil
 }

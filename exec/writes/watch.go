@@ -28,8 +28,8 @@ const (
 
 var (
 	// ErrManyDirs is the error for a tree that would take more than half of the machine's watches, which tasks need too.
-	ErrManyDirs = errors.New("it has more folders than half of the sysctl fs.inotify.max_user_watches")
-	errBusy     = errors.New("too many of them change at a time")
+	ErrManyDirs = errors.New("the volume has more directories than half of the sysctl fs.inotify.max_user_watches")
+	errBusy     = errors.New("too many files change at once")
 )
 
 // Watch collects the paths of a tree that may have changed since a walk has passed them. The walk calls Add for each

@@ -36,12 +36,12 @@ func (b *blockage) problem(inbound bool) string {
 		who += " on network " + b.network
 	}
 	program, command := b.remedy(inbound)
-	effect := "let them pass"
+	effect := "to allow that traffic, run"
 	// If only a user's network is blocked, the firewall was set up before, and its open ports may be in use.
 	if program == "firewalld" && !inbound && b.network == "" {
-		effect, command = "close published ports until you open them, and "+effect, closeInFirewalld(b.bridges)+" && "+command
+		effect, command = "to allow that traffic and keep published ports closed until you open them, run", closeInFirewalld(b.bridges)+" && "+command
 	}
-	return fmt.Sprintf("%s reach no other machine, because %s does not forward what they send; %s: %s", who, program, effect, command)
+	return fmt.Sprintf("%s cannot reach other machines, because %s does not forward their packets; %s: %s", who, program, effect, command)
 }
 
 // closeInFirewalld returns the command that closes published ports. firewalld accepts translated connections before it

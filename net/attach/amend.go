@@ -44,7 +44,7 @@ func checkKept(old *record, e endpoint.Endpoint) error {
 	for _, d := range old.Made.Devices {
 		l := localOn(e, d.Network)
 		if !shown(old.Requested, d) && len(l.MAC)+len(l.Interface)+len(l.LinkLocal)+len(l.Sysctls) > 0 {
-			return errkind.Errorf(errdefs.ErrConflict, "the container has the interface %s on network %s already; stop it to give that other settings", d.Interface, l.Name)
+			return errkind.Errorf(errdefs.ErrConflict, "the container already has the interface %s on network %s; stop the container to change that interface's settings", d.Interface, l.Name)
 		}
 	}
 	return nil

@@ -221,7 +221,7 @@ func (a *Attach) saveNext() {
 	a.saving.Lock()
 	defer a.saving.Unlock()
 	if err := a.store.saveNext(a.nextAddress()); err != nil {
-		a.log.Warn("did not save the next address", "err", err)
+		a.log.Warn("could not save the next IP address to allocate", "err", err)
 	}
 }
 

@@ -67,7 +67,7 @@ func (df *definer) checkDevices(n *nodeNetwork) error {
 	case n.bridge != "":
 		_, exists, err := df.link.Device(n.bridge)
 		if exists || df.registry.HasBridge(n.bridge) {
-			return errkind.Errorf(errdefs.ErrConflict, "the machine has an interface %s already: choose another name for the bridge", n.bridge)
+			return errkind.Errorf(errdefs.ErrConflict, "the machine already has an interface %s: choose another name for the bridge", n.bridge)
 		}
 		return err
 	}

@@ -170,7 +170,7 @@ func (c BridgeConfig) refusal(chosen netip.Prefix, taken []netip.Prefix) error {
 	if i < 0 || chosen == c.Wanted {
 		return nil
 	}
-	return fmt.Errorf("containers.subnet: %s overlaps %s, which the machine uses; the default bridge has %s", c.Wanted, taken[i], chosen)
+	return fmt.Errorf("containers.subnet: %s overlaps %s, which the machine uses; the default bridge uses %s instead", c.Wanted, taken[i], chosen)
 }
 
 // Ensure makes the device with its address and settings, and enables forwarding on the

@@ -154,7 +154,7 @@ func (f *filter) repairFilter(ctx context.Context) error {
 func (f *filter) WatchFlushes(ctx context.Context, flushed func()) error {
 	err := nft.WatchDeletion(ctx, f.table, func() {
 		if err := errors.Join(f.repairFilter(ctx), f.repairGuest(ctx)); err != nil {
-			f.log.WarnContext(ctx, "did not repair the networks", "err", err)
+			f.log.WarnContext(ctx, "could not repair the networks", "err", err)
 		}
 		flushed()
 		_ = pace.Pause(ctx, time.Second) // a repair deletes the table too, and so leads here again

@@ -87,7 +87,7 @@ func (p *prober) findBlockage(ctx context.Context) (found *blockage, err error) 
 	}
 	// Docker may have started since the last repair. If this fails, the probe names the chain that blocks.
 	if err = p.filter.repairGuest(ctx); err != nil {
-		p.log.WarnContext(ctx, "did not add the node's chain to iptables", "err", err)
+		p.log.WarnContext(ctx, "could not add the node's chain to iptables", "err", err)
 	}
 	// Read before the probe, so that a rule which is added during it makes the result outdated.
 	if generation, err = c.Generation(); err != nil {

@@ -81,7 +81,7 @@ func DefineLocal(req network.CreateRequest, id string, now time.Time, node Local
 func checkRequest(req network.CreateRequest, node LocalNode) error {
 	switch {
 	case strings.TrimSpace(req.Name) == "" || len(req.Name) > maxName || strings.ContainsAny(req.Name, "/:") || strings.ContainsFunc(req.Name, unicode.IsControl):
-		return invalid("invalid network name %q: it has 1 to %d characters, without / and :", req.Name, maxName)
+		return invalid("invalid network name %q: it must have 1 to %d characters, without / and :", req.Name, maxName)
 	case slices.ContainsFunc(node.Networks, func(n *LocalNetwork) bool { return n.Name == req.Name }):
 		return errkind.Errorf(errdefs.ErrAlreadyExists, "network with name %s already exists", req.Name)
 	case req.Ingress:
@@ -89,7 +89,7 @@ func checkRequest(req network.CreateRequest, node LocalNode) error {
 	case req.Scope != "" && req.Scope != "local":
 		return invalid("only overlay networks have the scope swarm; others have the scope local, not %q", req.Scope)
 	case req.ConfigOnly && (req.Internal || req.Attachable):
-		return invalid("a configuration network cannot be internal or attachable: say that of the network that uses it")
+		return invalid("a configuration network cannot be internal or attachable: set those options on the network that uses it")
 	case req.IPAM == nil:
 	case req.IPAM.Driver != "" && req.IPAM.Driver != "default":
 		return errkind.Errorf(errdefs.ErrNotFound, "plugin %q not found", req.IPAM.Driver)
@@ -112,7 +112,7 @@ func (n *LocalNetwork) configureFrom(req *network.CreateRequest, node LocalNode)
 	case i < 0:
 		return errkind.Errorf(errdefs.ErrNotFound, "configuration network %q not found: create it with --config-only", ref)
 	case len(n.IPAM.Config)+len(n.Options) > 0 || req.EnableIPv6 != nil && *req.EnableIPv6 || req.EnableIPv4 != nil && !*req.EnableIPv4:
-		return invalid("a network with --config-from has the addresses and options of %s, and none of its own", ref)
+		return invalid("a network with --config-from gets its addresses and options from %s and cannot have its own", ref)
 	}
 	c := node.Networks[i]
 	n.ConfigFrom.Network, n.Options, n.IPAM.Config = c.Name, c.Options, slices.Clone(c.IPAM.Config)

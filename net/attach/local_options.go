@@ -109,7 +109,7 @@ func (n *LocalNetwork) parseOptions() error {
 	for _, key := range slices.Sorted(maps.Keys(n.Options)) {
 		parse, ok := known[key]
 		if !ok {
-			return invalid("unknown option %q of network %s; there are %s", key, n.Name, strings.Join(slices.Sorted(maps.Keys(known)), ", "))
+			return invalid("unknown option %q of network %s; the supported options are %s", key, n.Name, strings.Join(slices.Sorted(maps.Keys(known)), ", "))
 		}
 		if err := parse(n.Options[key]); err != nil {
 			return invalid("invalid option %s=%s: %w", key, n.Options[key], err)
@@ -118,18 +118,18 @@ func (n *LocalNetwork) parseOptions() error {
 	switch {
 	case n.ConfigOnly:
 	case n.Driver != DriverBridge && s.Parent == "":
-		return invalid("the driver %s needs an interface of the machine: --opt parent=eth0", n.Driver)
+		return invalid("the driver %s needs a parent network interface, for example --opt parent=eth0", n.Driver)
 	case n.Driver != DriverBridge && n.Internal:
-		return invalid("networks of the driver %s reach all that their parent reaches: only a bridge can be internal", n.Driver)
+		return invalid("a %s network cannot be internal, because it reaches everything that its parent interface reaches; use a bridge network", n.Driver)
 	case !n.Internal && (s.IPv4.GatewayMode == Isolated || s.IPv6.GatewayMode == Isolated):
-		return invalid("the gateway mode isolated is for internal networks")
+		return invalid("the gateway mode 'isolated' is allowed only for internal networks")
 	}
 	return nil
 }
 
 func (s *LocalSettings) parseMTU(v string) (err error) {
 	if s.MTU, err = strconv.Atoi(v); err != nil || s.MTU != 0 && s.MTU < minMTU || s.MTU > maxMTU {
-		return fmt.Errorf("it is a number from %d to %d", minMTU, maxMTU)
+		return fmt.Errorf("must be a number from %d to %d", minMTU, maxMTU)
 	}
 	return nil
 }
@@ -153,7 +153,7 @@ func boolean(set func(bool)) parser {
 	return func(v string) error {
 		on, err := strconv.ParseBool(v)
 		if err != nil {
-			return errors.New("it is true or false")
+			return errors.New("must be true or false")
 		}
 		set(on)
 		return nil
@@ -163,7 +163,7 @@ func boolean(set func(bool)) parser {
 func oneOf(to *string, values ...string) parser {
 	return func(v string) error {
 		if *to = v; !slices.Contains(values, v) {
-			return fmt.Errorf("it is %s", strings.Join(values, " or "))
+			return fmt.Errorf("must be %s", strings.Join(values, " or "))
 		}
 		return nil
 	}
@@ -181,7 +181,7 @@ func address(to *netip.Addr, version int) parser {
 	return func(v string) error {
 		a, err := netip.ParseAddr(v)
 		if err != nil || a.Is4() != (version == 4) {
-			return fmt.Errorf("it is an IPv%d address", version)
+			return fmt.Errorf("must be an IPv%d address", version)
 		}
 		if !a.IsUnspecified() {
 			*to = a

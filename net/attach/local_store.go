@@ -46,7 +46,7 @@ func (s LocalStore) Load(log *slog.Logger) ([]*LocalNetwork, error) {
 		if asideErr != nil {
 			return nil, fmt.Errorf("load networks: %w", asideErr)
 		}
-		log.Warn("forgot a damaged network", "file", aside, "err", err)
+		log.Warn("discarded a damaged network record", "file", aside, "err", err)
 	}
 	return list, nil
 }
@@ -61,7 +61,7 @@ func (s LocalStore) read(id string) (*LocalNetwork, error) {
 		return nil, err
 	}
 	if n.ID != id || len(n.IPAM.Config) == 0 && !n.ConfigOnly {
-		return nil, errors.New("it lacks its ID or its subnets")
+		return nil, errors.New("its ID or its subnets are missing")
 	}
 	for _, c := range n.IPAM.Config {
 		if _, err = NewLocalPool(c); err != nil {

@@ -91,9 +91,9 @@ func (n *LocalNetwork) givenSubnets() (given [2]network.IPAMConfig, err error) {
 		case c.Subnet != c.Subnet.Masked():
 			return given, invalid("invalid subnet %s: it should be %s", c.Subnet, c.Subnet.Masked())
 		case c.Subnet.Addr().IsUnspecified() || c.Subnet.Addr().IsLoopback() || c.Subnet.Addr().IsMulticast():
-			return given, invalid("invalid subnet %s: containers cannot have its addresses", c.Subnet)
+			return given, invalid("invalid subnet %s: its addresses cannot be assigned to containers", c.Subnet)
 		case given[family].Subnet.IsValid():
-			return given, invalid("subnets %s and %s: a network of one node has one subnet of each family", given[family].Subnet, c.Subnet)
+			return given, invalid("subnets %s and %s: a local network can have only one IPv4 and one IPv6 subnet", given[family].Subnet, c.Subnet)
 		default:
 			given[family] = c
 		}

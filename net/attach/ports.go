@@ -49,7 +49,7 @@ func (reg *registry) reservePorts6(old, next *record) (err error) {
 	switch {
 	case n == nil && starts && hasIPv4 && len(required) > 0:
 		return errkind.Errorf(errdefs.ErrNotImplemented,
-			"publish port %d at %s: the container has no address of IPv6: put it on a bridge network that was created with --ipv6", required[0].Host, required[0].HostIP)
+			"publish port %d at %s: the container has no IPv6 address; connect it to a bridge network that was created with --ipv6", required[0].Host, required[0].HostIP)
 	case n == nil:
 		return nil
 	case len(old.Made.Ports6) > 0:
@@ -73,7 +73,7 @@ func (reg *registry) reservePorts6(old, next *record) (err error) {
 		p.HostIP = netip.IPv6Unspecified().String()
 		taken, err := reg.ports.Take([]endpoint.Port{p})
 		if err != nil {
-			reg.log.Warn("did not publish a port on IPv6", "container", shortID(next.Requested.ID), "err", err)
+			reg.log.Warn("could not publish a port on IPv6", "container", shortID(next.Requested.ID), "err", err)
 		}
 		next.Made.Ports6 = append(next.Made.Ports6, taken...)
 	}

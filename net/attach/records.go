@@ -131,7 +131,7 @@ func (d recordStore) load(log *slog.Logger) ([]*record, error) {
 		}
 		r := &record{}
 		if err := json.Unmarshal(b, r); err != nil || r.Requested.ID != id {
-			log.Warn("forgot a damaged attachment", "container", id, "err", err)
+			log.Warn("discarded a damaged network attachment record", "container", id, "err", err)
 			if err := d.remove(id); err != nil {
 				return nil, err
 			}

@@ -35,12 +35,12 @@ func (a *Attach) recover(ctx context.Context, found []*record) error {
 	}
 	// A kernel without IPv6, or a bridge that cannot be made, does not stop the node.
 	if err := f.replace(f.current[1]); err != nil && len(f.current[1].Chains) > 0 {
-		a.log.WarnContext(ctx, "did not restore the rules for IPv6", "err", err)
+		a.log.WarnContext(ctx, "could not restore the rules for IPv6", "err", err)
 	}
 	for _, n := range a.allNetworks() {
 		_, err := a.ensureBridge(n)
 		if err = errors.Join(err, a.restorePorts(n)); err != nil {
-			a.log.WarnContext(ctx, "did not restore all devices of a network", "network", n.Name, "err", err)
+			a.log.WarnContext(ctx, "could not restore all devices of a network", "network", n.Name, "err", err)
 		}
 	}
 	a.setNames()
@@ -63,7 +63,7 @@ func (reg *registry) restore(ctx context.Context, r *record) error {
 	}
 	if err := reg.ports.Retake(r.Made.Published()); err != nil {
 		// The rules still lead the port to the endpoint. Only the reservation is lost.
-		reg.log.WarnContext(ctx, "found another program on a published port", "container", r.Requested.ID, "err", err)
+		reg.log.WarnContext(ctx, "another program is using a published port", "container", r.Requested.ID, "err", err)
 	}
 	reg.records[r.Requested.ID] = r
 	return nil
@@ -112,7 +112,7 @@ func (a *Attach) removeLeftovers() error {
 // do not know.
 func (a *Attach) Run(ctx context.Context) error {
 	if problem, err := a.Firewall(ctx); problem != "" || err != nil {
-		a.log.WarnContext(ctx, "looked for a firewall", "found", problem, "err", err)
+		a.log.WarnContext(ctx, "a firewall may be blocking container traffic", "found", problem, "err", err)
 	}
 	t := time.NewTicker(checkInterval)
 	defer t.Stop()
@@ -122,7 +122,7 @@ func (a *Attach) Run(ctx context.Context) error {
 			return nil
 		case <-t.C:
 			if err := a.Repair(ctx); err != nil && ctx.Err() == nil {
-				a.log.WarnContext(ctx, "did not repair the networks", "err", err)
+				a.log.WarnContext(ctx, "could not repair the networks", "err", err)
 			}
 		}
 	}

@@ -122,7 +122,7 @@ func interfaceName(e endpoint.Endpoint, devices []endpoint.Device, l endpoint.Lo
 			return "", errkind.Errorf(errdefs.ErrInvalidArgument, "interface %q: %w", l.Interface, err)
 		}
 		if used[l.Interface] {
-			return "", errkind.Errorf(errdefs.ErrConflict, "the container has an interface %s already", l.Interface)
+			return "", errkind.Errorf(errdefs.ErrConflict, "the container already has an interface %s", l.Interface)
 		}
 		return l.Interface, nil
 	}

@@ -185,7 +185,7 @@ func (b *Balancer) openKernel() (kernel, error) {
 	case IPVS:
 		return openIPVSBalancer(b.config)
 	default:
-		return nil, fmt.Errorf("there is no mode %q", b.mode)
+		return nil, fmt.Errorf("unknown load balancing mode %q", b.mode)
 	}
 }
 

@@ -170,9 +170,9 @@ func (b *ipvsBalancer) validate(services []service) error {
 	for _, s := range services {
 		switch {
 		case s.key.address.IsUnspecified():
-			errs = append(errs, fmt.Errorf("service %s: IPVS cannot balance a port of any address", s.key))
+			errs = append(errs, fmt.Errorf("service %s: IPVS cannot load balance a port on a wildcard address", s.key))
 		case s.key.port == 0 && b.companion == nil:
-			errs = append(errs, fmt.Errorf("service %s: to balance all ports IPVS needs nftables, which this kernel lacks: %w", s.key, companionError()))
+			errs = append(errs, fmt.Errorf("service %s: IPVS needs nftables to load balance all ports, but this kernel does not support it: %w", s.key, companionError()))
 		}
 	}
 	return errors.Join(errs...)

@@ -16,7 +16,7 @@ import (
 
 // errNoIPVS is returned if the kernel has no IPVS, or has it in a module that is
 // not loaded.
-var errNoIPVS = errors.New("this kernel has no IPVS")
+var errNoIPVS = errors.New("this kernel does not support IPVS")
 
 // openIPVS opens a handle for IPVS in the network namespace of the thread. The
 // module was loaded when the node started. moby/ipvs runs modprobe for it once per

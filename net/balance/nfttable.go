@@ -86,7 +86,7 @@ func (t *nftTable) write(ctx context.Context, next nft.Table) error {
 	if replaceErr := t.conn.Replace(next); replaceErr != nil {
 		return errors.Join(err, replaceErr)
 	}
-	t.config.Logger.WarnContext(ctx, "replaced table that another program had changed", slog.String("table", next.Name), slog.Any("err", err))
+	t.config.Logger.WarnContext(ctx, "replaced an nftables table that another program had changed", slog.String("table", next.Name), slog.Any("err", err))
 	return nil
 }
 

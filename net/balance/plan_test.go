@@ -157,11 +157,11 @@ func TestPlanNFT_LeavesOutInvalidServices(t *testing.T) {
 		want    string
 	}{
 		{output(), balance.Service{}, "a service has no address"},
-		{output(), service("0.0.0.0:80/tcp"), "service tcp-80: any address can be balanced only where connections arrive"},
-		{forwarded(), service("0.0.0.0"), "service all: all ports of any address would be everything"},
-		{output(), service("10.0.0.1:80/icmp"), `service 10.0.0.1: there is no protocol "icmp"`},
-		{output(), service("10.0.0.1:80/tcp", "fd00::1"), "service tcp-10.0.0.1-80: backend fd00::1 is of another family"},
-		{output(), service("10.0.0.1", "10.0.0.2:80"), "service all-10.0.0.1 has all ports, its backend 10.0.0.2 . 80 one"},
+		{output(), service("0.0.0.0:80/tcp"), "service tcp-80: a wildcard address can be load balanced only for forwarded connections"},
+		{forwarded(), service("0.0.0.0"), "service all: cannot load balance all ports of a wildcard address"},
+		{output(), service("10.0.0.1:80/icmp"), `service 10.0.0.1: unknown protocol "icmp"`},
+		{output(), service("10.0.0.1:80/tcp", "fd00::1"), "service tcp-10.0.0.1-80: backend fd00::1 has a different address family"},
+		{output(), service("10.0.0.1", "10.0.0.2:80"), "service all-10.0.0.1 covers all ports, but its backend 10.0.0.2 . 80 specifies a port"},
 	} {
 		good := service("10.0.9.9:80/tcp", "10.0.9.4")
 		table, err := balance.PlanNFT(c.config, []balance.Service{c.service, good})
@@ -173,7 +173,7 @@ func TestPlanNFT_LeavesOutInvalidServices(t *testing.T) {
 		}
 	}
 	twice := []balance.Service{service("10.0.0.1:80/tcp"), service("10.0.0.1:80/tcp")}
-	if _, err := balance.PlanNFT(output(), twice); fmt.Sprint(err) != "service tcp-10.0.0.1-80 is given twice" {
+	if _, err := balance.PlanNFT(output(), twice); fmt.Sprint(err) != "service tcp-10.0.0.1-80 is specified twice" {
 		t.Errorf("got %v", err)
 	}
 }

@@ -37,7 +37,7 @@ var probe = sync.OnceValue(func() probeResult { //nolint:gochecknoglobals // a p
 		return probeResult{mode: IPVS}
 	}
 	if err := link.WithinNew(tryNFT); err != nil {
-		return probeResult{err: fmt.Errorf("this kernel cannot balance: %w", errors.Join(ipvsErr, err))}
+		return probeResult{err: fmt.Errorf("this kernel does not support load balancing: %w", errors.Join(ipvsErr, err))}
 	}
 	return probeResult{mode: NFT, reason: ipvsErr.Error()}
 })

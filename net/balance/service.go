@@ -93,7 +93,7 @@ func validate(where Where, all []Service) ([]service, error) {
 	for _, s := range all {
 		if k, err := keyOf(where, s); err == nil {
 			if given[k] {
-				errs = append(errs, fmt.Errorf("service %s is given twice", k))
+				errs = append(errs, fmt.Errorf("service %s is specified twice", k))
 			}
 			given[k] = true
 		}
@@ -136,15 +136,15 @@ func keyOf(where Where, s Service) (key, error) {
 		k.proto = unix.IPPROTO_SCTP
 	case "":
 	default:
-		return key{}, fmt.Errorf("service %s: there is no protocol %q", s.Address, s.Protocol)
+		return key{}, fmt.Errorf("service %s: unknown protocol %q", s.Address, s.Protocol)
 	}
 	switch {
 	case !k.address.IsValid():
 		return key{}, errors.New("a service has no address")
 	case k.address.IsUnspecified() && where != Forwarded:
-		return key{}, fmt.Errorf("service %s: any address can be balanced only where connections arrive", k)
+		return key{}, fmt.Errorf("service %s: a wildcard address can be load balanced only for forwarded connections", k)
 	case k.address.IsUnspecified() && k.port == 0:
-		return key{}, fmt.Errorf("service %s: all ports of any address would be everything", k)
+		return key{}, fmt.Errorf("service %s: cannot load balance all ports of a wildcard address", k)
 	}
 	return k, nil
 }
@@ -168,9 +168,9 @@ func newService(k key, backends []Backend) (service, error) {
 		t := nft.Target{Address: b.Address.Unmap(), Port: cmp.Or(b.Port, k.port)}
 		switch {
 		case t.Address.BitLen() != k.address.BitLen():
-			return s, fmt.Errorf("service %s: backend %s is of another family", k, b.Address)
+			return s, fmt.Errorf("service %s: backend %s has a different address family", k, b.Address)
 		case k.port == 0 && b.Port != 0:
-			return s, fmt.Errorf("service %s has all ports, its backend %s one", k, t)
+			return s, fmt.Errorf("service %s covers all ports, but its backend %s specifies a port", k, t)
 		case b.Draining:
 			s.draining = append(s.draining, t)
 		default:

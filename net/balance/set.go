@@ -50,7 +50,7 @@ func (b *Balancer) set(ctx context.Context, next []service) error {
 		return err
 	}
 	if err = provokeResets(append(before, open...)); err != nil {
-		b.config.Logger.WarnContext(ctx, "clients learn only with their next packet that their connections were cut", "err", err)
+		b.config.Logger.WarnContext(ctx, "could not reset the connections to a removed backend; clients will notice with their next packet", "err", err)
 	}
 	b.current, b.ready = c.next, true
 	return nil
@@ -171,7 +171,7 @@ func (b *Balancer) Check(ctx context.Context) (repaired int, err error) {
 func (b *Balancer) Inspect(ctx context.Context) (differences int, err error) {
 	err = b.locked(ctx, "inspect balancer", func() error {
 		if !b.ready {
-			return errors.New("nothing was set yet")
+			return errors.New("the load balancer is not configured yet")
 		}
 		differences, err = b.kernel.differences()
 		return err

@@ -294,7 +294,7 @@ func servesAllPorts(t *testing.T, w *world, o origin) {
 		special := w.to(at(addr, 8080), "tcp", 0, 1)
 		err := w.Set(t.Context(), []balance.Service{all, special})
 		if !w.hasCompanion(t) {
-			if err == nil || !strings.Contains(err.Error(), "to balance all ports IPVS needs nftables, which this kernel lacks") {
+			if err == nil || !strings.Contains(err.Error(), "IPVS needs nftables to load balance all ports, but this kernel does not support it") {
 				t.Errorf("set: %v", err)
 			}
 			continue
@@ -377,7 +377,7 @@ func servesAnyAddress(t *testing.T, w *world, o origin) {
 	}
 	err := w.Set(t.Context(), s)
 	if o.where == balance.Output || w.Mode() == balance.IPVS {
-		if err == nil || !strings.Contains(err.Error(), "any address") {
+		if err == nil || !strings.Contains(err.Error(), "wildcard address") {
 			t.Errorf("set: %v", err)
 		}
 		return

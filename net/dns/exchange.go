@@ -88,7 +88,7 @@ func (f *forwarder) sendQuery(ctx context.Context, network string, u upstream, p
 			return reply, nil
 		}
 		if network == "tcp" {
-			return nil, errors.New("the answer is to another query")
+			return nil, errors.New("the DNS response does not match the query")
 		}
 	}
 }

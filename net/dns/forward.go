@@ -27,9 +27,9 @@ const (
 )
 
 var (
-	errNoUpstream = errors.New("there is no name server")
+	errNoUpstream = errors.New("no upstream name server is configured")
 	errBusy       = errors.New("too many queries at a time")
-	errSilent     = errors.New("no answer in time")
+	errSilent     = errors.New("the DNS query timed out")
 )
 
 // forwarder sends queries to other name servers.

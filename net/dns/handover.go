@@ -96,7 +96,7 @@ func socketsOf(udp, tcp *os.File) (*sockets, error) {
 	k.udp, _ = packets.(*net.UDPConn)
 	k.tcp, _ = streams.(*net.TCPListener)
 	if k.udp == nil || k.tcp == nil {
-		return nil, errors.Join(errors.New("not sockets of UDP and TCP"), packets.Close(), streams.Close())
+		return nil, errors.Join(errors.New("expected UDP and TCP sockets"), packets.Close(), streams.Close())
 	}
 	k.port = k.udp.LocalAddr().(*net.UDPAddr).AddrPort().Port()
 	return k, nil

@@ -64,7 +64,7 @@ func repairTable(port uint16, known uint32) (generation uint32, repaired bool, e
 		write = c.Replace
 	}
 	if err = write(want); err != nil {
-		return 0, false, fmt.Errorf("lead port %d to port %d: %w", portDNS, port, err)
+		return 0, false, fmt.Errorf("redirect port %d to port %d: %w", portDNS, port, err)
 	}
 	generation, err = c.Generation()
 	return generation, true, err

@@ -151,7 +151,7 @@ func (s *sockets) forward(ctx context.Context, packet []byte, datagram bool) []b
 	}
 	reply, err := r.forward.forward(ctx, from, servers, packet, !datagram)
 	if err != nil {
-		r.cfg.Logger.DebugContext(ctx, "name servers did not answer", "container", s.server.id, "err", err)
+		r.cfg.Logger.DebugContext(ctx, "upstream name servers did not respond", "container", s.server.id, "err", err)
 		return q.fail(dns.RcodeServerFailure)
 	}
 	if datagram && len(reply) > q.size {

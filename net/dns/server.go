@@ -117,7 +117,7 @@ func (s *server) listen(ctx context.Context, path string) (*sockets, error) {
 		if out.generation, _, err = repairTable(out.port, 0); err == nil {
 			return nil
 		}
-		s.resolver.cfg.Logger.WarnContext(ctx, "name server takes port 53 of its container", "container", s.id, "err", err)
+		s.resolver.cfg.Logger.WarnContext(ctx, "could not redirect DNS queries, so the embedded name server occupies port 53 in the container", "container", s.id, "err", err)
 		out.close()
 		if listenErr := out.listenAt(ctx, portDNS); listenErr != nil {
 			return errors.Join(err, listenErr)

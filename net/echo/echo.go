@@ -70,7 +70,7 @@ func PingWithSize(ctx context.Context, path string, source netip.Addr, targets [
 	for len(r.sent) > 0 && ctx.Err() == nil {
 		r.send(conn)
 		if err := conn.SetReadDeadline(time.Now().Add(resendAfter)); err != nil {
-			return nil, fmt.Errorf("wait for ping answers: %w", err)
+			return nil, fmt.Errorf("wait for ping replies: %w", err)
 		}
 		if ctx.Err() != nil {
 			break // ctx ended before the deadline was set, which would hide it
@@ -170,7 +170,7 @@ func (r *round) read(conn net.PacketConn) error {
 			return nil
 		}
 		if err != nil {
-			return fmt.Errorf("read ping answers: %w", err)
+			return fmt.Errorf("read ping replies: %w", err)
 		}
 		r.record(b[:n], from)
 	}

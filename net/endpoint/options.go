@@ -57,7 +57,7 @@ func (o Options) CheckValues() error {
 func (o Options) CheckKeys() error {
 	for _, key := range slices.Sorted(maps.Keys(o)) {
 		if key != optionInterface && key != optionSysctls {
-			return fmt.Errorf("driver-opt %s has no effect; there are %s and %s", key, optionInterface, optionSysctls)
+			return fmt.Errorf("driver-opt %s has no effect; the supported options are %s and %s", key, optionInterface, optionSysctls)
 		}
 	}
 	return nil
@@ -66,7 +66,7 @@ func (o Options) CheckKeys() error {
 // CheckInterfaceName rejects a name that users cannot give to a device.
 func CheckInterfaceName(name string) error {
 	if ok, _ := regexp.MatchString(`^\w[\w.-]{0,14}$`, name); !ok || name == "all" || name == "default" {
-		return errors.New("the name of an interface has 1 to 15 letters, digits and _.-")
+		return errors.New("an interface name must consist of 1 to 15 letters, digits and _.-")
 	}
 	return nil
 }

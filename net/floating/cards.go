@@ -91,7 +91,7 @@ func (cards Cards) For(a netip.Addr) (Card, error) {
 	bits := 0
 	for _, c := range cards {
 		if slices.Contains(c.Own, a) {
-			return Card{}, fmt.Errorf("it is this machine's own address on %s", c.Name)
+			return Card{}, fmt.Errorf("it is already this machine's own address on interface %s", c.Name)
 		}
 		if slices.Contains(c.Floating, a) {
 			return c, nil
@@ -103,7 +103,7 @@ func (cards Cards) For(a netip.Addr) (Card, error) {
 		}
 	}
 	if bits == 0 {
-		return Card{}, fmt.Errorf("no connected network card is in the subnet of %s", a)
+		return Card{}, fmt.Errorf("no connected network interface is in the subnet of %s", a)
 	}
 	return best, nil
 }
@@ -125,7 +125,7 @@ func (c *Card) add(a netip.Addr) error {
 	addr := link.FloatingAddr(a)
 	addr.LinkIndex = c.Index
 	if err := netlink.AddrReplace(nil, addr); err != nil {
-		return fmt.Errorf("add it to %s: %w", c.Name, err)
+		return fmt.Errorf("add the address to interface %s: %w", c.Name, err)
 	}
 	return nil
 }

@@ -35,7 +35,7 @@ func (w *worker) run(ctx context.Context) {
 	defer w.holder.setTrouble(w.address, "")
 	for ctx.Err() == nil {
 		if err := w.attempt(ctx); err != nil {
-			w.report(ctx, "this node cannot hold it: "+err.Error())
+			w.report(ctx, "this node cannot hold the floating IP: "+err.Error())
 			_ = pace.Pause(ctx, time.Second) // the loop checks ctx
 		}
 	}
@@ -43,7 +43,7 @@ func (w *worker) run(ctx context.Context) {
 
 func (w *worker) report(ctx context.Context, trouble string) {
 	if w.holder.setTrouble(w.address, trouble) {
-		w.holder.cfg.Logger.WarnContext(ctx, "a floating address does not work", "address", w.address, "reason", trouble)
+		w.holder.cfg.Logger.WarnContext(ctx, "a floating IP is not working", "address", w.address, "reason", trouble)
 	}
 }
 
@@ -96,11 +96,11 @@ func (w *worker) tick(ctx context.Context, s *segment, c *claim) error {
 		return err
 	}
 	if a.announce && c.announcements == 1 {
-		w.holder.cfg.Logger.InfoContext(ctx, "took a floating address", "address", w.address, "card", s.card.Name)
+		w.holder.cfg.Logger.InfoContext(ctx, "acquired a floating IP", "address", w.address, "card", s.card.Name)
 	}
 	trouble := ""
 	if rival := c.conflict(now); rival != nil {
-		trouble = fmt.Sprintf("another machine answers for it, too: its MAC address is %s", rival)
+		trouble = fmt.Sprintf("another machine is also using this IP address: its MAC address is %s", rival)
 	}
 	w.report(ctx, trouble)
 	return nil
@@ -109,7 +109,7 @@ func (w *worker) tick(ctx context.Context, s *segment, c *claim) error {
 func (w *worker) do(ctx context.Context, s *segment, a actions) (err error) {
 	if a.remove {
 		s.card.remove(w.address)
-		w.holder.cfg.Logger.InfoContext(ctx, "let go of a floating address", "address", w.address, "card", s.card.Name)
+		w.holder.cfg.Logger.InfoContext(ctx, "released a floating IP", "address", w.address, "card", s.card.Name)
 	}
 	if a.renew {
 		err = s.card.add(w.address)

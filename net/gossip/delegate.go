@@ -36,10 +36,10 @@ type boots struct {
 func (d *delegate) checkListed(n *memberlist.Node) error {
 	addr, ok := d.peers().addr[n.Name]
 	if !ok {
-		return fmt.Errorf("node %q is not listed", n.Name)
+		return fmt.Errorf("node %q is not a known member of the swarm", n.Name)
 	}
 	if said, _ := netip.AddrFromSlice(n.Addr); said.Unmap() != addr || n.Port != d.port {
-		return fmt.Errorf("node %q is not at %s", n.Name, n.Address())
+		return fmt.Errorf("node %q does not have the address %s", n.Name, n.Address())
 	}
 	return nil
 }
@@ -52,7 +52,7 @@ func (d *delegate) NotifyAlive(n *memberlist.Node) error { return d.checkListed(
 func (d *delegate) NotifyMerge(all []*memberlist.Node) error {
 	for _, n := range all {
 		if n.Name == d.node && d.checkListed(n) != nil {
-			return fmt.Errorf("this node is not at %s", n.Address())
+			return fmt.Errorf("this node does not have the address %s", n.Address())
 		}
 	}
 	return nil
@@ -72,7 +72,7 @@ func (d *delegate) NotifyUpdate(n *memberlist.Node) { d.noteBoot(n) }
 
 func (d *delegate) setAlive(n *memberlist.Node, alive bool) {
 	if n.Name != d.node && d.checkListed(n) == nil {
-		d.gossip.cfg.Logger.Debug("gossip reported a node", "node", n.Name, "alive", alive)
+		d.gossip.cfg.Logger.Debug("gossip reported a change in a node's state", "node", n.Name, "alive", alive)
 		d.gossip.setAlive(n.Name, alive)
 	}
 }

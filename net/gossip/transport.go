@@ -21,7 +21,7 @@ const (
 	queue     = 256
 )
 
-var errNotListed = errors.New("not the address of a listed node")
+var errNotListed = errors.New("the address does not belong to a known node")
 
 // transport sends and receives on one UDP and one TCP port of the node's address. It
 // ignores all addresses that are not listed.

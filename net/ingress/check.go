@@ -17,12 +17,12 @@ import (
 // publish the ports that another program held.
 func (m *Mesh) Check(ctx context.Context) (repaired int, err error) {
 	if err = m.acquire(ctx); err != nil {
-		return 0, fmt.Errorf("check mesh: %w", err)
+		return 0, fmt.Errorf("check routing mesh: %w", err)
 	}
 	defer m.release()
 	if m.state.Namespace != "" {
 		if repaired, err = m.repair(ctx); err != nil {
-			err = fmt.Errorf("check mesh: %w", err)
+			err = fmt.Errorf("check routing mesh: %w", err)
 		}
 	}
 	n, containersErr := m.repairContainers(ctx)
@@ -74,7 +74,7 @@ func (m *Mesh) repair(ctx context.Context) (repaired int, err error) {
 // and devices only; [Mesh.Check] also repairs addresses and routes.
 func (m *Mesh) Inspect(ctx context.Context) (faults []string, err error) {
 	if err = m.acquire(ctx); err != nil {
-		return nil, fmt.Errorf("inspect mesh: %w", err)
+		return nil, fmt.Errorf("inspect routing mesh: %w", err)
 	}
 	defer m.release()
 	if m.state.Namespace == "" {
@@ -89,21 +89,21 @@ func (m *Mesh) Inspect(ctx context.Context) (faults []string, err error) {
 		}
 	}
 	_, ok, err := m.link.Device(m.uplinkPeer())
-	check(ok, "the router is not connected to the node's bridge")
+	check(ok, "the routing mesh's router is not connected to the node's bridge")
 	ok, nodeErr := m.node.matches(m.filter)
 	check(ok, "the node's table of published ports was changed")
 	err = errors.Join(err, nodeErr, withFilter(m.router.path, func(c *nft.Conn) error {
 		ok, forwardingErr := m.router.forwarding.matches(c)
-		check(ok, "the router's forwarding table was changed")
+		check(ok, "the routing mesh's forwarding table was changed")
 		ok, steeringErr := m.router.steering.matches(c)
-		check(ok, "the router's table for replies was changed")
+		check(ok, "the routing mesh's table for replies was changed")
 		return errors.Join(forwardingErr, steeringErr)
 	}))
 	n, balancerErr := m.router.balancer.Inspect(ctx)
-	check(n == 0, fmt.Sprintf("the router's balancer was changed (%d differences)", n))
+	check(n == 0, fmt.Sprintf("the routing mesh's load balancer was changed (%d differences)", n))
 	containerFaults, containersErr := m.inspectContainers(ctx)
 	if err = errors.Join(err, balancerErr, containersErr); err != nil {
-		return nil, fmt.Errorf("inspect mesh: %w", err)
+		return nil, fmt.Errorf("inspect routing mesh: %w", err)
 	}
 	return append(faults, containerFaults...), nil
 }

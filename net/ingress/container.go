@@ -31,11 +31,11 @@ type attachedContainer struct {
 // exist. Join is idempotent, and what it makes ends with the namespace.
 func (m *Mesh) Join(ctx context.Context, config Container) error {
 	if !config.Address.Addr().Is4() || !config.Subnet.Addr().Is4() {
-		return fmt.Errorf("join the mesh: %s in %s: not IPv4", config.Address, config.Subnet)
+		return fmt.Errorf("join the routing mesh: %s in %s: not IPv4", config.Address, config.Subnet)
 	}
 	inode, err := inodeOf(config.Namespace)
 	if err != nil {
-		return fmt.Errorf("join the mesh: %w", err)
+		return fmt.Errorf("join the routing mesh: %w", err)
 	}
 	m.mu.Lock()
 	c := m.containers[config.Namespace]
@@ -47,14 +47,14 @@ func (m *Mesh) Join(ctx context.Context, config Container) error {
 	select {
 	case c.lock <- struct{}{}:
 	case <-ctx.Done():
-		return fmt.Errorf("join the mesh: %w", context.Cause(ctx))
+		return fmt.Errorf("join the routing mesh: %w", context.Cause(ctx))
 	}
 	defer func() { <-c.lock }()
 	c.config = config
 	// The table may be that of another container, which had the same path.
 	c.table = table{}
 	if _, err := c.ensure(c.table.set); err != nil {
-		return fmt.Errorf("join the mesh: %w", err)
+		return fmt.Errorf("join the routing mesh: %w", err)
 	}
 	return nil
 }

@@ -44,7 +44,7 @@ func (m *Mesh) LeadTo(ctx context.Context, namespace string, udp bool, socket ne
 		err = link.Within(namespace, func() error { return link.RouteReplies(l, routeTable, listenerPriority) })
 	}
 	if err != nil {
-		return fmt.Errorf("lead the mesh to %s: %w", socket, err)
+		return fmt.Errorf("forward routing mesh traffic to %s: %w", socket, err)
 	}
 	// A repair of the container reads the new routing rule, and adds the translation for it.
 	m.mu.Lock()
@@ -55,7 +55,7 @@ func (m *Mesh) LeadTo(ctx context.Context, namespace string, udp bool, socket ne
 			continue
 		}
 		if _, _, err := c.repair(ctx); err != nil {
-			return fmt.Errorf("lead the mesh to %s: %w", socket, err)
+			return fmt.Errorf("forward routing mesh traffic to %s: %w", socket, err)
 		}
 	}
 	return nil

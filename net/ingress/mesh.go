@@ -115,7 +115,7 @@ type Mesh struct {
 // changes only the differences.
 func OpenMesh(_ context.Context, c Config) (*Mesh, error) {
 	if err := c.check(); err != nil {
-		return nil, fmt.Errorf("open mesh: %w", err)
+		return nil, fmt.Errorf("open routing mesh: %w", err)
 	}
 	if c.Ports == nil {
 		c.Ports = publish.NewPorts()
@@ -125,7 +125,7 @@ func OpenMesh(_ context.Context, c Config) (*Mesh, error) {
 		reserved: map[publish.NodePort]bool{}, containers: map[string]*attachedContainer{},
 	}
 	if err := m.open(); err != nil {
-		return nil, errors.Join(fmt.Errorf("open mesh: %w", err), m.Close())
+		return nil, errors.Join(fmt.Errorf("open routing mesh: %w", err), m.Close())
 	}
 	return m, nil
 }

@@ -66,7 +66,7 @@ func (m *Mesh) report(ctx context.Context, conflicts []Conflict) {
 	}
 	for service, reason := range problems.fallbacks {
 		if before.fallbacks[service] != reason {
-			m.log.WarnContext(ctx, "could not keep the addresses of a service's clients", "service_id", service, "err", reason)
+			m.log.WarnContext(ctx, "could not preserve client source addresses for a service", "service_id", service, "err", reason)
 		}
 	}
 }

@@ -16,14 +16,14 @@ import (
 // A port that another program holds is no error, see [Mesh.Conflicts].
 func (m *Mesh) Set(ctx context.Context, s State) error {
 	if s.Namespace != "" && (s.Slot < 1 || s.Slot > lastSlot) {
-		return fmt.Errorf("set mesh: slot %d: not from 1 to %d", s.Slot, lastSlot)
+		return fmt.Errorf("configure routing mesh: slot %d is not between 1 and %d", s.Slot, lastSlot)
 	}
 	if err := m.acquire(ctx); err != nil {
-		return fmt.Errorf("set mesh: %w", err)
+		return fmt.Errorf("configure routing mesh: %w", err)
 	}
 	defer m.release()
 	if err := m.set(ctx, s); err != nil {
-		return fmt.Errorf("set mesh: %w", err)
+		return fmt.Errorf("configure routing mesh: %w", err)
 	}
 	return nil
 }

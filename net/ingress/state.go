@@ -139,7 +139,7 @@ func (s State) route(sandbox netip.Addr) routing {
 	for i, p := range all {
 		switch {
 		case p.Protocol != network.TCP && p.Protocol != network.UDP:
-			r.conflicts = append(r.conflicts, p.conflict("publish port %d/%s: only tcp and udp", p.Port, p.Protocol))
+			r.conflicts = append(r.conflicts, p.conflict("publish port %d/%s: only tcp and udp are supported", p.Port, p.Protocol))
 			continue
 		case i > 0 && all[i-1].nodePort() == p.nodePort():
 			r.conflicts = append(r.conflicts, p.conflict("port %d/%s is published by service %s", p.Port, p.Protocol, all[i-1].Service))

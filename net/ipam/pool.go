@@ -70,7 +70,7 @@ func NewWithin(subnet, within netip.Prefix, reserved ...netip.Addr) (*Pool, erro
 	p.next = p.first
 	for _, a := range reserved {
 		if !hosts.Contains(a) {
-			return nil, errkind.Errorf(errdefs.ErrInvalidArgument, "address %s: not a host of %s", a, subnet)
+			return nil, errkind.Errorf(errdefs.ErrInvalidArgument, "address %s: not a host address in subnet %s", a, subnet)
 		}
 		p.used[a] = true
 	}
@@ -110,7 +110,7 @@ func (p *Pool) give(a netip.Addr) netip.Addr {
 func (p *Pool) Claim(a netip.Addr) error {
 	switch {
 	case !p.hosts.Contains(a):
-		return errkind.Errorf(errdefs.ErrInvalidArgument, "address %s: not a host of %s", a, p.subnet)
+		return errkind.Errorf(errdefs.ErrInvalidArgument, "address %s: not a host address in subnet %s", a, p.subnet)
 	case p.used[a]:
 		return errkind.Errorf(errdefs.ErrAlreadyExists, "address %s: already in use", a)
 	}

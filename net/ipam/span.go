@@ -20,7 +20,7 @@ type Span struct{ First, Last netip.Addr }
 // IPv4, the broadcast address, except in a [PointToPoint] subnet.
 func Hosts(subnet, within netip.Prefix) (Span, error) {
 	if !subnet.IsValid() || subnet.Addr().Is4In6() || subnet.Bits() > subnet.Addr().BitLen()-2 && !PointToPoint(subnet) {
-		return Span{}, errkind.Errorf(errdefs.ErrInvalidArgument, "subnet %s: not a subnet of at least four addresses, nor a /31 of IPv4", subnet)
+		return Span{}, errkind.Errorf(errdefs.ErrInvalidArgument, "subnet %s: must have at least four addresses, or be an IPv4 /31", subnet)
 	}
 	subnet = subnet.Masked()
 	s := Span{First: subnet.Addr().Next(), Last: Last(subnet)}
@@ -43,7 +43,7 @@ func Hosts(subnet, within netip.Prefix) (Span, error) {
 		s.Last = last
 	}
 	if s.Last.Less(s.First) {
-		return Span{}, errkind.Errorf(errdefs.ErrInvalidArgument, "range %s: holds no host of subnet %s", within, subnet)
+		return Span{}, errkind.Errorf(errdefs.ErrInvalidArgument, "range %s: contains no host address of subnet %s", within, subnet)
 	}
 	return s, nil
 }

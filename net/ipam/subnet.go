@@ -37,13 +37,13 @@ func FirstFree(ranges []Range, taken []netip.Prefix) (netip.Prefix, error) {
 	for _, r := range ranges {
 		first := r.Base.Addr()
 		if !r.Base.IsValid() || first.Is4In6() || r.Bits < r.Base.Bits() || r.Bits > first.BitLen()-2 {
-			return netip.Prefix{}, errkind.Errorf(errdefs.ErrInvalidArgument, "address pool %s, subnets of /%d: not a division of a block", r.Base, r.Bits)
+			return netip.Prefix{}, errkind.Errorf(errdefs.ErrInvalidArgument, "address pool %s cannot be divided into /%d subnets", r.Base, r.Bits)
 		}
 		if s := firstFree(r, sorted); s.IsValid() {
 			return s, nil
 		}
 	}
-	return netip.Prefix{}, errkind.Errorf(errdefs.ErrResourceExhausted, "address pools: no subnet is free: remove unused networks with docker network prune, or give the network a subnet")
+	return netip.Prefix{}, errkind.Errorf(errdefs.ErrResourceExhausted, "address pools: no subnet is free: remove unused networks with 'docker network prune', or specify a subnet for the network")
 }
 
 // firstFree searches one range. taken is sorted by first address.

@@ -40,7 +40,7 @@ func (e *ESP) openBoot() error {
 		return e.newBoot()
 	}
 	if err != nil {
-		return fmt.Errorf("read boot: %w", err)
+		return fmt.Errorf("read IPsec boot ID: %w", err)
 	}
 	e.boot = strings.TrimSpace(string(b))
 	return nil
@@ -52,7 +52,7 @@ func (e *ESP) newBoot() error {
 		return nil
 	}
 	if err := os.WriteFile(e.cfg.File, []byte(e.boot+"\n"), 0o600); err != nil {
-		return fmt.Errorf("save boot: %w", err)
+		return fmt.Errorf("save IPsec boot ID: %w", err)
 	}
 	return nil
 }
@@ -82,7 +82,7 @@ func (e *ESP) handleLost(lost []state) error {
 		return nil
 	}
 	for _, s := range lost {
-		e.cfg.Logger.Warn("lost a key for sending; waiting for another", "peer", s.dst)
+		e.cfg.Logger.Warn("lost an outbound IPsec key; waiting for a new one", "peer", s.dst)
 		e.outbound[s.key()] = false
 	}
 	if err := e.newBoot(); err != nil {

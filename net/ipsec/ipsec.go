@@ -89,7 +89,7 @@ type ESP struct {
 	outbound map[stateKey]bool
 }
 
-// Open connects to the kernel. It fails if the kernel has no IPsec.
+// Open connects to the kernel. It fails if the kernel does not support IPsec.
 func Open(c Config) (*ESP, error) {
 	scope, err := strconv.ParseUint(c.Scope, 16, 24)
 	if err != nil || len(c.Scope) != 6 {
@@ -97,7 +97,7 @@ func Open(c Config) (*ESP, error) {
 	}
 	h, err := netlink.NewHandle(unix.NETLINK_XFRM)
 	if err != nil {
-		return nil, fmt.Errorf("open encryption: the kernel has no IPsec (xfrm): %w", err)
+		return nil, fmt.Errorf("open encryption: the kernel does not support IPsec (xfrm): %w", err)
 	}
 	e := &ESP{cfg: c, reqid: reqidBase | int(scope), h: h, outbound: map[stateKey]bool{}}
 	if err := e.openBoot(); err != nil {

@@ -41,7 +41,7 @@ func probe() error {
 	}
 	h, err := netlink.NewHandle(unix.NETLINK_XFRM)
 	if err != nil {
-		return fmt.Errorf("the kernel has no IPsec (xfrm): %w", err)
+		return fmt.Errorf("the kernel does not support IPsec (xfrm): %w", err)
 	}
 	defer h.Close()
 	here, there := netip.MustParseAddr("192.0.2.1"), netip.MustParseAddr("192.0.2.2")
@@ -53,7 +53,7 @@ func probe() error {
 	}
 	for _, s := range diff(plan{}, p) {
 		if err := s.do(h); err != nil {
-			return fmt.Errorf("the kernel lacks IPsec ESP with %s: %w", algorithm, err)
+			return fmt.Errorf("the kernel does not support IPsec ESP with %s: %w", algorithm, err)
 		}
 	}
 	return nil

@@ -31,7 +31,7 @@ type Lack struct {
 
 // String describes the missing part to an operator, in one line.
 func (l Lack) String() string {
-	return fmt.Sprintf("this kernel has no %s: %s (%s)", l.Part, l.Without, strings.ReplaceAll(l.Err.Error(), "\n", "; "))
+	return fmt.Sprintf("this kernel does not support %s: %s (%s)", l.Part, l.Without, strings.ReplaceAll(l.Err.Error(), "\n", "; "))
 }
 
 // Prepare loads the modules of a node's own networks and returns the missing parts, the most

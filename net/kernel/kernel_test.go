@@ -38,7 +38,7 @@ func TestPrepare(t *testing.T) {
 		if len(lacks) != 1 || lacks[0].Part != "VXLAN" || !errors.Is(lacks[0].Err, fs.ErrNotExist) {
 			t.Fatalf("the kernel lacks %q, want VXLAN", lacks)
 		}
-		const want = "this kernel has no VXLAN: there are no networks across nodes, nor ports that all nodes publish (add vxlan: operation not supported; load module vxlan: "
+		const want = "this kernel does not support VXLAN: overlay networks and the routing mesh are unavailable (add vxlan: operation not supported; load module vxlan: "
 		if text := lacks[0].String(); !strings.HasPrefix(text, want) {
 			t.Errorf("it says %q, want %q", text, want)
 		}

@@ -30,11 +30,11 @@ type part struct {
 
 func localParts() []part {
 	return []part{{
-		name: "network devices of containers (bridge, veth)", without: "containers have no networks",
+		name: "container network devices (bridge, veth)", without: "container networking is unavailable",
 		modules: []string{"bridge", "veth"}, optional: []string{"macvlan", "ipvlan"},
 		try: devices(&netlink.Bridge{}, &netlink.Veth{PeerName: "peer"}),
 	}, {
-		name: "nftables", without: "containers have no networks",
+		name: "nftables", without: "container networking is unavailable",
 		modules: []string{
 			"nf_tables", "nf_conntrack_netlink", "nft_chain_nat", "nft_ct", "nft_nat", "nft_masq",
 			"nft_fib_ipv4", "nft_fib_ipv6", "nft_fib_inet", "nft_reject_ipv4", "nft_reject_ipv6", "nft_reject_inet",
@@ -45,16 +45,16 @@ func localParts() []part {
 
 func swarmParts() []part {
 	return []part{{
-		name: "VXLAN", without: "there are no networks across nodes, nor ports that all nodes publish",
+		name: "VXLAN", without: "overlay networks and the routing mesh are unavailable",
 		modules: []string{"vxlan"}, try: devices(&netlink.Vxlan{VxlanId: 1, Port: 4789, Proxy: true}),
 	}, {
-		name: "nftables for bridges", without: "there are no networks across nodes, nor ports that all nodes publish",
+		name: "nftables for bridges", without: "overlay networks and the routing mesh are unavailable",
 		modules: []string{"nft_meta_bridge"}, try: filterFrames,
 	}, {
-		name: "balancer (IPVS, nor all of nftables)", without: "services have no addresses, nor ports that all nodes publish",
+		name: "load balancing (by IPVS or nftables)", without: "virtual IPs of services and the routing mesh are unavailable",
 		modules: []string{"ip_vs", "ip_vs_rr", "nft_redir", "nft_numgen"}, try: balancer,
 	}, {
-		name: "encryption (IPsec ESP with AES-GCM)", without: "there are no encrypted networks",
+		name: "encryption (IPsec ESP with AES-GCM)", without: "encrypted networks are unavailable",
 		modules:  []string{"xfrm_user", "esp4", "gcm", "ctr", "ghash_generic", "sha512_generic", "drbg", "seqiv"},
 		optional: []string{"jitterentropy_rng", "aesni_intel", "ghash_clmulni_intel", "aes_ce_blk", "ghash_ce"},
 		try:      func(context.Context) error { return ipsec.Probe() },

@@ -123,7 +123,7 @@ func (d Dir) Lapsed(volume string) bool {
 // has no deadline until its first promise.
 func (d Dir) Replace(volume, expected string, terms *Terms) error {
 	if !validID(volume) {
-		return fmt.Errorf("invalid ID of a volume %q", volume)
+		return fmt.Errorf("invalid volume ID %q", volume)
 	}
 	present := d.State(volume).Term
 	var next string
@@ -131,7 +131,7 @@ func (d Dir) Replace(volume, expected string, terms *Terms) error {
 		next = TermOf(terms.Key)
 	}
 	if present != expected && present != next {
-		return errors.New("the lease has changed on this node since the leader saw it")
+		return errors.New("the volume's lease has changed on this node since the leader saw it")
 	}
 	if present != next {
 		if err := d.remove(volume); err != nil {
@@ -178,7 +178,7 @@ func (d Dir) NoteEnforced(volume, name string) error {
 	}
 	defer t.close()
 	if TermOf(t.Key) != name {
-		return errors.New("the lease has changed meanwhile")
+		return errors.New("the volume's lease was changed concurrently")
 	}
 	return t.write(enforcedFile, true)
 }

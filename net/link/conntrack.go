@@ -92,7 +92,7 @@ func (c *Conn) forget(family uint8, match func(tracked) bool) error {
 		}
 	}
 	if err != nil {
-		return fmt.Errorf("forget connections: %w", err)
+		return fmt.Errorf("delete conntrack entries: %w", err)
 	}
 	return nil
 }

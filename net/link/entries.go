@@ -95,7 +95,7 @@ func readAcks(s *nl.NetlinkSocket, entries []Entry, first, last uint32, verb uin
 	for {
 		msgs, _, err := s.Receive()
 		if err != nil {
-			return fmt.Errorf("read answers: %w", err)
+			return fmt.Errorf("read netlink replies: %w", err)
 		}
 		for _, m := range msgs {
 			seq := m.Header.Seq

@@ -35,7 +35,7 @@ func (c *Conn) SetPortFlags(port Device, t PortFlags) error {
 	}
 	req.AddData(info)
 	if _, err := req.Execute(unix.NETLINK_ROUTE, 0); err != nil {
-		return fmt.Errorf("set %s as a port: %w", port.Name, err)
+		return fmt.Errorf("configure bridge port %s: %w", port.Name, err)
 	}
 	return nil
 }

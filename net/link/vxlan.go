@@ -48,7 +48,7 @@ func (c *Conn) AddVxlan(v Vxlan, path string) error {
 	case errors.Is(err, unix.EEXIST):
 		err = ErrVxlanExists
 	case errors.Is(err, unix.EOPNOTSUPP):
-		err = fmt.Errorf("this kernel has no VXLAN, and its module vxlan is not loaded: %w", err)
+		err = fmt.Errorf("this kernel has no built-in VXLAN support, and the vxlan module is not loaded: %w", err)
 	}
 	if err != nil {
 		return fmt.Errorf("add vxlan with VNI %d on port %d: %w", v.VNI, v.Port, err)

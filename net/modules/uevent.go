@@ -25,7 +25,7 @@ type Events struct{ file *os.File }
 
 // ErrMissed is returned by Next when the kernel dropped events. The caller has to search
 // for the devices of these.
-var ErrMissed = errors.New("events were lost")
+var ErrMissed = errors.New("kernel device events were lost")
 
 // Listen starts to receive events. Devices that exist already send none. Search for them
 // after Listen, so that none is missed.

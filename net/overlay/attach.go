@@ -70,7 +70,7 @@ func (a Attachment) check() error {
 	case len(a.MAC) != len(link.MAC{}):
 		return fmt.Errorf("MAC %q: not six bytes", a.MAC)
 	case a.Interface == "" || len(a.Interface) >= unix.IFNAMSIZ:
-		return fmt.Errorf("device name %q: not from 1 to %d bytes", a.Interface, unix.IFNAMSIZ-1)
+		return fmt.Errorf("device name %q: must be 1 to %d bytes long", a.Interface, unix.IFNAMSIZ-1)
 	case len(a.Addresses) == 0:
 		return errors.New("there is no address")
 	}
@@ -119,7 +119,7 @@ func (o *Overlay) attach(ctx context.Context, s *segment, e endpoint) error {
 	}
 	ends := o.endpointsOf(s.id)
 	if slices.ContainsFunc(ends, func(other endpoint) bool { return other.Port == e.Port }) {
-		return fmt.Errorf("port %s is another container's", e.Port)
+		return fmt.Errorf("port %s belongs to another container", e.Port)
 	}
 	if err := o.plug(s, ends, e); err != nil {
 		s.dirty = true

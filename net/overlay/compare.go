@@ -49,7 +49,7 @@ func compare(want layout, wantedFDB fdb, all bool, have observed) difference {
 	d.compareVxlan(want, have)
 	if !have.hasTable || have.table.String() != want.table.String() {
 		d.table = true
-		d.addFault("the table that checks senders was changed")
+		d.addFault("the nftables table that checks source addresses was changed")
 	}
 	d.comparePorts(want, have)
 	on := func(device string, made bool) fdb {

@@ -164,7 +164,7 @@ func (o *Overlay) nameOtherVxlan(taken error, v link.Vxlan) error {
 			return fmt.Errorf("%w: %s", taken, name)
 		}
 	}
-	return fmt.Errorf("%w: one in another network namespace, as Docker's are, or another skep's", taken)
+	return fmt.Errorf("%w: it is in another network namespace, and may belong to Docker or another Skep node", taken)
 }
 
 func (o *Overlay) setVxlan(s *segment, want layout) error {
@@ -190,7 +190,7 @@ func (o *Overlay) setVxlan(s *segment, want layout) error {
 	}
 	err = s.link.SetUp(t)
 	if errors.Is(err, unix.EADDRINUSE) {
-		err = fmt.Errorf("UDP port %d is another program's: %w", want.vxlan.Port, err)
+		err = fmt.Errorf("UDP port %d is used by another program: %w", want.vxlan.Port, err)
 	}
 	return err
 }

@@ -82,15 +82,15 @@ const maxVNI = 1<<24 - 1
 func (n *Network) check() error {
 	switch {
 	case !safeID.MatchString(n.ID):
-		return fmt.Errorf("network ID %q: not letters and digits", n.ID)
+		return fmt.Errorf("network ID %q: must consist of letters and digits", n.ID)
 	case n.VNI == 0 || n.VNI > maxVNI:
-		return fmt.Errorf("VNI %d: not one of 24 bits", n.VNI)
+		return fmt.Errorf("VNI %d: not a valid 24-bit VXLAN ID", n.VNI)
 	case n.Port == 0:
 		return errors.New("the port is missing")
 	case !n.Local.IsValid() || n.Local.IsUnspecified():
 		return errors.New("the node's own address is missing")
 	case n.MTU < 68 || n.MTU > 65535:
-		return fmt.Errorf("MTU %d: not from 68 to 65535", n.MTU)
+		return fmt.Errorf("MTU %d: must be between 68 and 65535", n.MTU)
 	case n.Router != nil && len(n.Router.MAC) != len(link.MAC{}):
 		return fmt.Errorf("router: MAC %q: not six bytes", n.Router.MAC)
 	}
@@ -104,7 +104,7 @@ func (p Peer) check(local netip.Addr) error {
 		return fmt.Errorf("peer %v: MAC %q: not six bytes", p.Addresses, p.MAC)
 	}
 	if !p.VTEP.IsValid() || p.VTEP.Is4() != local.Is4() {
-		return fmt.Errorf("peer %v: node %s: not of the same family as %s", p.Addresses, p.VTEP, local)
+		return fmt.Errorf("peer %v: node %s: not in the same address family as %s", p.Addresses, p.VTEP, local)
 	}
 	return nil
 }
@@ -121,7 +121,7 @@ func duplicateVNIs(networks []*Network) map[string]error {
 	for _, n := range networks {
 		t := tunnel{n.VNI, n.Port}
 		if other, ok := by[t]; ok {
-			out[n.ID] = fmt.Errorf("VNI %d on port %d is network %s's", n.VNI, n.Port, other)
+			out[n.ID] = fmt.Errorf("VNI %d on port %d is already used by network %s", n.VNI, n.Port, other)
 			continue
 		}
 		by[t] = n.ID

@@ -80,7 +80,7 @@ func (d records) loadNetworks(log *slog.Logger) ([]*Network, error) {
 	err := d.each(d.networks(), func(path string, b []byte) (keep bool) {
 		n := &Network{}
 		if err := json.Unmarshal(b, n); err != nil || d.network(n.ID) != path {
-			log.Warn("forgot a damaged network", "file", path, "err", err)
+			log.Warn("discarded a damaged network record", "file", path, "err", err)
 			return false
 		}
 		if !link.Pinned(d.namespace(n.ID)) {
@@ -99,7 +99,7 @@ func (d records) loadEndpoints(log *slog.Logger) ([]endpoint, error) {
 	err := d.each(d.endpoints(), func(path string, b []byte) (keep bool) {
 		e := endpoint{}
 		if err := json.Unmarshal(b, &e); err != nil || d.endpoint(e) != path {
-			log.Warn("forgot a damaged attachment", "file", path, "err", err)
+			log.Warn("discarded a damaged network attachment record", "file", path, "err", err)
 			return false
 		}
 		if inode(e.Namespace) != e.Inode {

@@ -17,7 +17,7 @@ func (o *Overlay) recover(ctx context.Context) error {
 		return err
 	}
 	if err := raiseNeighbourLimits(); err != nil {
-		o.log.WarnContext(ctx, "could not raise the limit of neighbours", "err", err)
+		o.log.WarnContext(ctx, "could not raise the size limit of the kernel's neighbour (ARP) table", "err", err)
 	}
 	networks, err := o.disk.loadNetworks(o.log)
 	if err != nil {
@@ -52,7 +52,7 @@ func (o *Overlay) recover(ctx context.Context) error {
 	// This removes ports without a record, and writes the rules of the others.
 	for _, s := range o.segments {
 		if _, _, err := o.converge(ctx, s); err != nil {
-			o.log.WarnContext(ctx, "did not repair network", "network", s.id, "err", err)
+			o.log.WarnContext(ctx, "could not repair network", "network", s.id, "err", err)
 		}
 	}
 	return nil

@@ -93,7 +93,7 @@ func (o *Overlay) addNetwork(ctx context.Context, n *Network) error {
 	for _, other := range o.segments {
 		if other.path == s.path {
 			o.mu.Unlock()
-			return fmt.Errorf("its ID begins as that of network %s", other.id)
+			return fmt.Errorf("its ID has the same prefix as the ID of network %s", other.id)
 		}
 	}
 	<-s.lock

@@ -221,7 +221,7 @@ func TestSet_AnInvalidNetworkDoesNotAffectOthers(t *testing.T) {
 	if err == nil {
 		t.Fatal("no error")
 	}
-	for _, part := range []string{"set network same: VNI 4097 on port 4789 is network " + webID + "'s", "set network bad: MTU 1", "set network v6: peer []", "peer [10.0.9.9]"} {
+	for _, part := range []string{"set network same: VNI 4097 on port 4789 is already used by network " + webID, "set network bad: MTU 1", "set network v6: peer []", "peer [10.0.9.9]"} {
 		if !strings.Contains(err.Error(), part) {
 			t.Errorf("%q is missing in: %v", part, err)
 		}
@@ -258,7 +258,7 @@ func TestSet_VNIInUse(t *testing.T) {
 		}
 		return errors.Join(netlink.LinkSetNsFd(mustLink(t, "foreign"), int(ns.Fd())), ns.Close())
 	})
-	wrong("one in another network namespace")
+	wrong("it is in another network namespace")
 	elsewhere.Within(t, func() error { return netlink.LinkDel(mustLink(t, "foreign")) })
 	n.set(t, web(n))
 	n.right(t, webID)
@@ -272,7 +272,7 @@ func TestSet_PortOfAnotherProgram(t *testing.T) {
 		return err
 	})
 	err := n.Set(t.Context(), []*overlay.Network{web(n)})
-	if err == nil || !strings.Contains(err.Error(), "UDP port 4789 is another program's") {
+	if err == nil || !strings.Contains(err.Error(), "UDP port 4789 is used by another program") {
 		t.Errorf("error: %v", err)
 	}
 	if err := other.Close(); err != nil {

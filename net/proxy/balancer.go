@@ -25,8 +25,8 @@ const (
 )
 
 var (
-	errNoHeader  = errors.New("no header of the PROXY protocol")
-	errBadHeader = errors.New("invalid header of the PROXY protocol")
+	errNoHeader  = errors.New("missing PROXY protocol header")
+	errBadHeader = errors.New("invalid PROXY protocol header")
 )
 
 // admitBalanced reads the PROXY header of a connection from a balancer, and then serves the connection as one from the

@@ -23,7 +23,7 @@ const (
 	sniffLength = 512
 )
 
-var errChecksNobody = errors.New("is a site that answers anybody with success, and no login service: deploy the one that the URL means")
+var errChecksNobody = errors.New("responds with success to every request, so it is not an authentication service; deploy the service that the forward-auth URL should point to")
 
 // askAuthorizer sends the question about a request for r to the route to. It returns an error for the yes of a site.
 func (r *route) askAuthorizer(ctx context.Context, to *route, question *UpstreamRequest) (*UpstreamResponse, error) {

@@ -48,9 +48,9 @@ func (x *exchange) forward(r *route, path string) {
 		x.decorate(resp.Header)
 		x.tunnel(resp)
 	} else if err = x.respond(resp, body); err != nil {
-		x.log.Cause = "the response was cut: the client left or stalled"
+		x.log.Cause = "the response was interrupted: the client disconnected or stalled"
 		if !x.unwritten && x.r.Context().Err() == nil {
-			x.log.Cause = "the response was cut: " + Cause(err)
+			x.log.Cause = "the response was interrupted: " + Cause(err)
 		}
 		panic(http.ErrAbortHandler) // the client must not take a part for the whole
 	}
@@ -93,7 +93,7 @@ func (x *exchange) fail(r *route, err error, body *upload) {
 		x.explain(http.StatusServiceUnavailable, "Skep is stopped on this node, which no longer knows where the site's tasks are.")
 	default:
 		x.log.Cause = Cause(err)
-		x.explain(http.StatusBadGateway, "The site's task did not answer.")
+		x.explain(http.StatusBadGateway, "The site's task did not respond.")
 	}
 }
 

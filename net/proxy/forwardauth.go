@@ -32,11 +32,11 @@ func (x *exchange) authorizer(r *route) (to *route, target, cause string) {
 	}
 	switch {
 	case to == nil:
-		return nil, "", "no route has its URL"
+		return nil, "", "no route matches the authentication URL"
 	case to.Auth != "" || to.AuthHost != "":
-		return nil, "", "its route needs authentication itself"
+		return nil, "", "the route of the authentication URL requires authentication itself"
 	case len(to.Allow) > 0 && !contains(to.Allow, x.log.Client):
-		return nil, "", "its route does not allow the client"
+		return nil, "", "the route of the authentication URL does not allow the client's address"
 	}
 	return to, target, ""
 }
@@ -69,7 +69,7 @@ func (x *exchange) authorize(r *route, out *UpstreamRequest, path string, forPro
 		x.log.Status = StatusGone
 		panic(http.ErrAbortHandler)
 	case ctx.Err() != nil:
-		x.unauthorized(http.StatusGatewayTimeout, "service "+to.Service+": the task did not answer in time")
+		x.unauthorized(http.StatusGatewayTimeout, "service "+to.Service+": the task did not respond in time")
 	default:
 		x.unauthorized(http.StatusBadGateway, "service "+to.Service+": "+Cause(err))
 	}
@@ -131,5 +131,5 @@ func (x *exchange) follow(r *route, resp *UpstreamResponse, h http.Header) bool 
 func (x *exchange) unauthorized(status int, cause string) {
 	x.log.Cause = "forward-auth: " + cause
 	x.tried = true
-	x.explain(status, "This site can't check who you are. Its administrator finds the reason with: skep status")
+	x.explain(status, "This site can't check who you are. Its administrator can find the reason with: skep status")
 }

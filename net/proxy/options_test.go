@@ -183,7 +183,7 @@ func TestOptions_AskAnotherRouteWhoIsAdmitted(t *testing.T) {
 	pt.Equal(t, "another spelling", local(t).ask("GET /ADMIN", "Host: a.test"), "400")
 	pt.Equal(t, "no answer", local(t).ask("GET /admin", "Host: a.test", "Cookie: slow"), "504")
 	for host, want := range map[string]string{
-		"nowhere.test": "no route", "inside.test": "does not allow", "locked.test": "needs authentication", "self.test": "needs authentication", "b.test": "no task",
+		"nowhere.test": "no route", "inside.test": "does not allow", "locked.test": "requires authentication", "self.test": "requires authentication", "b.test": "no task",
 	} {
 		lastRequest(t, s)
 		contains(t, host, local(t).ask("GET /", "Host: "+host, "Cookie: good"), "50", "!Remote")
@@ -322,7 +322,7 @@ func TestForwardAuth_DoesNotBelieveASiteThatAnswersEveryPath(t *testing.T) {
 	front := pt.Route("a.test", "/", pt.Backend(t, pt.Says("front page")))
 	s := serve(t, plain(wiki, front))
 	pt.Equal(t, "before the login service exists", local(t).ask("GET /", "Host: wiki.test"), "503")
-	contains(t, "cause", lastRequest(t, s).Cause, "no login service")
+	contains(t, "cause", lastRequest(t, s).Cause, "not an authentication service")
 
 	// Like a portal, it has a page at every other path.
 	login := pt.Backend(t, func(w http.ResponseWriter, r *http.Request) {

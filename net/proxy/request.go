@@ -126,9 +126,9 @@ func (x *exchange) serve() {
 	}
 	switch s := x.state.table.site(x.name); {
 	case s == nil:
-		x.explain(http.StatusNotFound, "No site has this name.")
+		x.explain(http.StatusNotFound, "No site is configured for this host name.")
 	case x.conn.secure && !x.state.covers(x.conn.serverName, x.name):
-		x.explain(http.StatusMisdirectedRequest, "This connection was made for another name.")
+		x.explain(http.StatusMisdirectedRequest, "This connection was made for a different host name.")
 	case s.redirect != nil:
 		x.belongsTo(s.redirect)
 		x.redirect(s.redirect.Hosts[0])
@@ -183,7 +183,7 @@ func (x *exchange) redirect(name string) {
 	}
 	if scheme == "https://" && !x.secure() && !x.state.certificateOf(name).usable() {
 		x.w.Header().Set("Retry-After", "10")
-		x.explain(http.StatusServiceUnavailable, "This site has no certificate yet. Its administrator finds the reason with: skep status")
+		x.explain(http.StatusServiceUnavailable, "This site has no certificate yet. Its administrator can find the reason with: skep status")
 		return
 	}
 	status := http.StatusPermanentRedirect
@@ -215,7 +215,7 @@ func (x *exchange) authenticate(r *route) bool {
 		x.server.journal.refuse(RefusedPassword)
 	}
 	x.w.Header().Set("WWW-Authenticate", `Basic realm="`+x.name+r.Path+`", charset="UTF-8"`)
-	x.explain(http.StatusUnauthorized, "This site needs a name and a password.")
+	x.explain(http.StatusUnauthorized, "This site requires a user name and a password.")
 	return false
 }
 

@@ -172,7 +172,7 @@ func (h *routeHealth) failing(now time.Time) (f FailingRoute, ok bool) {
 	return f, true
 }
 
-const causeStatus = "the task answered with status "
+const causeStatus = "the task responded with status "
 
 // failure returns the cause of a request with a server error or a task that hangs, and else "".
 func failure(r *Request) string {

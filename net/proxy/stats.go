@@ -30,7 +30,7 @@ const (
 const StatusGone = 499
 
 // CauseHung is the cause of such a request if the client has waited long for the task.
-const CauseHung = "the task did not answer before the client gave up"
+const CauseHung = "the task did not respond before the client gave up"
 
 const (
 	// RecentTime is the time that [ServiceStats.Recent] covers.

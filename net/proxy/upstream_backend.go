@@ -24,7 +24,7 @@ const (
 	avoided = 1 << 40
 )
 
-var errGone = errors.New("backend has left")
+var errGone = errors.New("backend was removed")
 
 // Backend is a port of a task.
 type Backend struct {

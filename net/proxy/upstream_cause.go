@@ -32,7 +32,7 @@ func Cause(err error) string {
 	case errors.Is(err, syscall.ECONNREFUSED):
 		return "the task refused the connection"
 	case errors.Is(err, errGone):
-		return "the task has left"
+		return "the task was removed from the route"
 	case errors.Is(err, syscall.EMFILE), errors.Is(err, syscall.EADDRNOTAVAIL):
 		return "the proxy has run out of sockets"
 	case unsent && (errors.Is(err, os.ErrDeadlineExceeded) || errors.Is(err, context.DeadlineExceeded)):
@@ -40,7 +40,7 @@ func Cause(err error) string {
 	case unsent:
 		return "the task can't be reached"
 	case errors.Is(err, errDead), errors.Is(err, syscall.ETIMEDOUT), errors.Is(err, syscall.EHOSTUNREACH):
-		return "the task's machine does not answer"
+		return "the task's node does not respond"
 	case errors.Is(err, errLongHeader):
 		return "the header of the task's response is too long"
 	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF), errors.Is(err, syscall.ECONNRESET), errors.Is(err, syscall.EPIPE):

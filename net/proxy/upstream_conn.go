@@ -28,7 +28,7 @@ const (
 )
 
 var (
-	errDead       = errors.New("backend's machine does not answer")
+	errDead       = errors.New("backend's node does not respond")
 	errLongHeader = errors.New("header of the response is too long")
 )
 

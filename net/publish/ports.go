@@ -57,10 +57,10 @@ func NewPorts() *Ports { return &Ports{held: map[NodePort]*reservation{}} }
 // Check returns an error if a port cannot be published on any node.
 func Check(p endpoint.Port) error {
 	if p.Protocol != network.TCP && p.Protocol != network.UDP {
-		return errkind.Errorf(errdefs.ErrNotImplemented, "publish port %d/%s: only tcp and udp", p.Container, p.Protocol)
+		return errkind.Errorf(errdefs.ErrNotImplemented, "publish port %d/%s: only tcp and udp are supported", p.Container, p.Protocol)
 	}
 	if p.Container == 0 {
-		return errkind.Errorf(errdefs.ErrInvalidArgument, "publish port %d: no port of the container", p.Host)
+		return errkind.Errorf(errdefs.ErrInvalidArgument, "publish port %d: no container port is specified", p.Host)
 	}
 	if p.HostIP == "" {
 		return nil
@@ -71,7 +71,7 @@ func Check(p endpoint.Port) error {
 	}
 	if p.AtIPv6() && (a.IsLoopback() || a.IsLinkLocalUnicast() || a.Zone() != "") {
 		return errkind.Errorf(errdefs.ErrNotImplemented,
-			"publish port %d at %s: the kernel forwards nothing from loopback and link-local addresses of IPv6: use 127.0.0.1 or another address of the node", p.Host, a)
+			"publish port %d at %s: the kernel cannot forward connections from IPv6 loopback or link-local addresses; use 127.0.0.1 or another address of the node", p.Host, a)
 	}
 	return nil
 }

@@ -27,7 +27,7 @@ const (
 	controlTimeout = 10 * time.Second
 )
 
-var errNoAnswer = errors.New("wireguard-go does not answer")
+var errNoAnswer = errors.New("wireguard-go does not respond")
 
 // control calls f with a wgctrl client in the tunnel's network namespace. It gives up after controlTimeout.
 func control[T any](ctx context.Context, d device, f func(*wgctrl.Client) (T, error)) (none T, err error) {

@@ -151,7 +151,7 @@ func (d device) awaitPort(ctx context.Context, port uint16) error {
 	for {
 		err := d.outside(func() error {
 			if link.UDPPortTaken(port) {
-				return fmt.Errorf("WireGuard needs UDP port %d, which another program or VXLAN device has: see ss -lnup sport = :%[1]d", port)
+				return fmt.Errorf("WireGuard needs UDP port %d, which another program or VXLAN device is using; find it with 'ss -lnup sport = :%[1]d'", port)
 			}
 			return nil
 		})

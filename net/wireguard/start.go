@@ -43,7 +43,7 @@ func programID() string {
 func (d device) startProcess(port uint16) error {
 	tun, err := d.openTUN()
 	if err != nil {
-		return fmt.Errorf("this kernel has neither WireGuard nor TUN devices, so load its module wireguard: %w", err)
+		return fmt.Errorf("this kernel supports neither WireGuard nor TUN devices; load the kernel module wireguard: %w", err)
 	}
 	defer tun.Close()
 	control, err := listen(socketPath(d.name))

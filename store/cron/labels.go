@@ -55,7 +55,7 @@ func check(spec *swarm.ServiceSpec) error {
 	keys := ours(spec.Labels)
 	for _, key := range keys {
 		if !slices.Contains([]string{labelspec.Cron, labelspec.CronZone, labelspec.CronOverlap, labelspec.CronWindow}, key) {
-			return fmt.Errorf("%s is unknown: there are %s, %s, %s and %s", key, labelspec.Cron, labelspec.CronZone, labelspec.CronOverlap, labelspec.CronWindow)
+			return fmt.Errorf("%s is unknown: the supported labels are %s, %s, %s and %s", key, labelspec.Cron, labelspec.CronZone, labelspec.CronOverlap, labelspec.CronWindow)
 		}
 	}
 	switch {

@@ -85,7 +85,7 @@ func ShownStatus(s *object.Service) *swarm.UpdateStatus {
 	}
 	return &swarm.UpdateStatus{
 		State: swarm.UpdateStatePaused, StartedAt: new(time.Unix(0, s.Cron.Started)),
-		Message: "the run has failed, see docker service ps " + s.Spec.Name,
+		Message: "the run has failed, see 'docker service ps " + s.Spec.Name + "'",
 	}
 }
 
@@ -129,7 +129,7 @@ func (set settings) handle(s *object.Service, due, now time.Time) *object.Servic
 	case due.Before(oldest) && set.schedule.Next(oldest.Add(-1)).After(now):
 		return skip(s, due, fmt.Sprintf("a run was missed, because the swarm had no leader for more than %v", set.window))
 	case overlaps && !set.replace:
-		return skip(s, due, "a run was skipped, because the previous one had not ended")
+		return skip(s, due, "a run was skipped, because the previous one had not finished")
 	}
 	begin(s.Cron, now)
 	s.JobStatus.JobIteration.Index++

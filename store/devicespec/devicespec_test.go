@@ -51,8 +51,8 @@ func TestCheck_RefusesWhatNoNodeCanMeet(t *testing.T) {
 		{request: request{Driver: "cdi", DeviceIDs: []string{"acme.com/tpu=a"}, Capabilities: [][]string{{"tpu"}}}},
 		{request: request{Count: 1, Capabilities: [][]string{{"tpu"}}}, want: `the capabilities "tpu"`},
 		{request: request{Count: 1, DeviceIDs: []string{"0"}}, want: "both Count and DeviceIDs"},
-		{request: request{Count: 1, Options: map[string]string{"a": "b"}}, want: "takes no options"},
-		{request: request{Driver: "cdi", Count: -1}, want: "takes no count"},
+		{request: request{Count: 1, Options: map[string]string{"a": "b"}}, want: "does not accept options"},
+		{request: request{Driver: "cdi", Count: -1}, want: "does not accept a count"},
 		{request: devicespec.Named("0"), want: "not the name of a CDI device"},
 		{request: request{DeviceIDs: []string{""}}, want: "not the name of a CDI device"},
 	} {

@@ -69,11 +69,11 @@ func Classes(requests []container.DeviceRequest) (classes []string) {
 func Check(r container.DeviceRequest) error {
 	switch {
 	case r.Count != 0 && len(r.DeviceIDs) > 0:
-		return errors.New("cannot set both Count and DeviceIDs on device request: give a count or devices")
+		return errors.New("cannot set both Count and DeviceIDs on device request: specify either a count or device IDs")
 	case len(r.Options) > 0:
-		return errors.New("a request for devices takes no options: the node's CDI file says what a device comes with")
+		return errors.New("a device request does not accept options: devices are configured by the node's CDI files")
 	case r.Driver == Driver && r.Count != 0:
-		return errors.New("driver cdi takes no count: want names such as nvidia.com/gpu=0")
+		return errors.New("driver cdi does not accept a count: specify device names such as nvidia.com/gpu=0")
 	}
 	for _, id := range r.DeviceIDs {
 		isShort := r.Driver != Driver && parser.ValidateDeviceName(id) == nil
@@ -82,7 +82,7 @@ func Check(r container.DeviceRequest) error {
 		}
 	}
 	if r.Driver != Driver && len(r.Capabilities) > 0 && !slices.ContainsFunc(r.Capabilities, areProvided) {
-		return fmt.Errorf("a GPU does not have the capabilities %.80q: want some of %s, or give another device by its CDI name",
+		return fmt.Errorf("a GPU does not have the capabilities %.80q: want some of %s, or specify another device by its CDI name",
 			strings.Join(r.Capabilities[0], ","), strings.ReplaceAll(capabilities, " ", ", "))
 	}
 	return nil

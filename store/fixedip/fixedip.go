@@ -59,9 +59,9 @@ func Crowded(spec *swarm.ServiceSpec) string {
 	concurrentJob := mode.ReplicatedJob != nil && several(mode.ReplicatedJob.MaxConcurrent)
 	switch {
 	case object.IsGlobal(mode), severalReplicas, concurrentJob:
-		return "it has more than one task at a time"
+		return "the service runs more than one task at a time"
 	case startsFirst(spec.UpdateConfig), startsFirst(spec.RollbackConfig):
-		return "the order start-first would run two tasks with it"
+		return "the update order start-first would run two tasks with the same address"
 	}
 	return ""
 }
@@ -92,7 +92,7 @@ func obstacle(snap *store.Snapshot, service string, n *object.Network, a netip.A
 		return fmt.Sprintf("it is the gateway of network %s", n.Spec.Name)
 	}
 	if holder := holderOf(snap, service, n.ID, a, holds); holder != "" {
-		return fmt.Sprintf("%s has it on network %s: choose another, or remove the stack and deploy it again, which reserves the address", holder, n.Spec.Name)
+		return fmt.Sprintf("%s already has that address on network %s: choose another address, or remove the stack and deploy it again, which reserves the address", holder, n.Spec.Name)
 	}
 	return ""
 }

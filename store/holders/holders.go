@@ -21,9 +21,9 @@ const format object.Format = 3
 func Unable(s *store.Snapshot, n *object.Node) string {
 	switch {
 	case object.FormatOf(&n.Description) < format:
-		return "runs a version of Skep without floating addresses"
+		return "runs a version of Skep that does not support floating IPs"
 	case s.BeyondMesh(n.ID):
-		return "is beyond the routing mesh"
+		return "is not in the routing mesh, which has reached its node limit"
 	}
 	return ""
 }
@@ -87,14 +87,14 @@ func Caveat(s *store.Snapshot, a *object.Address) string {
 	case !ok || len(Eligible(s, a)) < 2 || survivesAManager(s):
 		return ""
 	case manages(holder):
-		caveat := "it cannot move if " + Name(holder) + " fails, because the swarm has no leader then; that needs three managers"
+		caveat := "the floating IP cannot move if " + Name(holder) + " fails, because the swarm would have no leader; failover needs three managers"
 		servingWorker := func(n *object.Node) bool { return !manages(n) && httproute.Runs(s, n) }
 		if slices.ContainsFunc(Eligible(s, a), servingWorker) {
-			caveat += "; if it is only for sites, remove it and add it again, and a worker holds it"
+			caveat += "; if it is only for HTTP routes, remove it and add it again so that a worker holds it"
 		}
 		return caveat
 	case httproute.Proxy(s) != nil && len(a.Constraints) == 0:
-		return "with fewer than three managers it is on a worker, where the sites outlive a manager; for the admin API, add an address with --constraint node.role==manager"
+		return "the swarm has fewer than three managers, so the floating IP is on a worker, where sites stay up if a manager fails; for the admin API, add another floating IP with --constraint node.role==manager"
 	}
 	return ""
 }

@@ -34,7 +34,7 @@ func StatusOf(s *store.Snapshot, a *object.Address) Status {
 		st.Holder = Name(n)
 		st.judge(s, a, n)
 	} else {
-		st.lack("no node has it", true)
+		st.lack("no node holds it", true)
 	}
 	if len(st.Problems) > 0 {
 		st.Reasons = reasons(s, a)
@@ -52,15 +52,15 @@ func (st *Status) lack(text string, problem bool) {
 func (st *Status) judge(s *store.Snapshot, a *object.Address, holder *object.Node) {
 	eligible := Eligible(s, a)
 	if Drained(holder) {
-		st.lack("its holder is drained", true)
+		st.lack("the node that holds it is drained", true)
 	}
 	if httproute.Proxy(s) != nil && !httproute.Runs(s, holder) {
 		avoidable := slices.ContainsFunc(eligible, func(n *object.Node) bool { return httproute.Runs(s, n) })
-		st.lack("its holder does not run the proxy, so routes do not answer there", avoidable || len(a.Constraints) == 0)
+		st.lack("the node that holds it does not run the proxy, so HTTP routes do not respond at this address", avoidable || len(a.Constraints) == 0)
 	}
 	if !manages(holder) {
 		avoidable := slices.ContainsFunc(eligible, func(n *object.Node) bool { return manages(n) && Fitness(s, n) > Fitness(s, holder) })
-		st.lack("its holder is a worker, so commands for the swarm fail there", avoidable)
+		st.lack("the node that holds it is a worker, so swarm commands sent to this address fail", avoidable)
 	}
 }
 
@@ -76,10 +76,10 @@ func reasons(s *store.Snapshot, a *object.Address) (all []string) {
 		}
 	}
 	if len(all) == 0 && len(a.Candidates) == 0 {
-		return []string{"no node has a connected network card in its subnet"}
+		return []string{"no node has a connected network interface in its subnet"}
 	}
 	if len(a.Candidates) == 1 {
-		all = append(all, "no other node has a connected network card in its subnet")
+		all = append(all, "no other node has a connected network interface in its subnet")
 	}
 	return all
 }

@@ -37,8 +37,8 @@ func scalingUp(s *store.Snapshot, draft *object.Service) (all []string) {
 	for _, name := range unguarded(s, old) {
 		staysLocal := slices.Contains(Volumes(&draft.Spec.TaskTemplate), name) && !isAnywhere(name)
 		if isPerSlot := strings.Contains(name, ".Task.Slot"); staysLocal && !isPerSlot {
-			all = append(all, fmt.Sprintf("service %s has had %s to itself: replicas on one node all write to it, which corrupts most databases, "+
-				"and those on other nodes lack its data", draft.Spec.Name, labelspec.DescribeData(name)))
+			all = append(all, fmt.Sprintf("service %s has had a single task writing to %s: with more replicas, those on the same node all write to it, which corrupts most databases, "+
+				"and those on other nodes do not have its data", draft.Spec.Name, labelspec.DescribeData(name)))
 		}
 	}
 	return all

@@ -72,7 +72,7 @@ func MoveWarnings(s *store.Snapshot, spec swarm.ServiceSpec) []string {
 		return nil
 	}
 	return []string{fmt.Sprintf("if its node is drained, or down for a few seconds, service %s starts on another node without the data in %s: "+
-		"add a constraint such as node.hostname==NAME, or use a volume with the driver %s. If any node will do, list it in the label %s",
+		"add a constraint such as node.hostname==NAME, or use a volume with the driver %s. If the data need not follow the task, list the volume or path in the label %s",
 		spec.Name, labelspec.DescribeData(local[0]), object.VolumeDriver, labelspec.Anywhere)}
 }
 

@@ -79,7 +79,7 @@ func KeepGuarded(tx *store.Tx, old, next *object.Service) error {
 		}
 		if behind := s.Behind(authPathsFormat); s.Cluster().Level() < authPathsFormat && len(behind) > 0 {
 			return errkind.Errorf(errdefs.ErrFailedPrecondition,
-				"service %s asks a route of %s who is admitted, and without it would ask another route of that host. Change or remove %[1]s first",
+				"service %s uses a route of %s for forward-auth, and without that route it would authenticate against another route of the same host. Change or remove %[1]s first",
 				svc.Spec.Name, old.Spec.Name)
 		}
 		// The changed service may be guarded by its own route. The caller writes next in that case.

@@ -91,7 +91,7 @@ func checkPlace(spec swarm.ServiceSpec) error {
 		return nil
 	}
 	return fmt.Errorf("label %s is among the container's labels, where it has no effect: "+
-		"put it below deploy.labels in a stack file, or give it with --label", labels[0])
+		"put it below deploy.labels in a stack file, or set it with --label", labels[0])
 }
 
 func (d Draft) checkRoutes(spec swarm.ServiceSpec, now time.Time) error {
@@ -103,7 +103,7 @@ func (d Draft) checkRoutes(spec swarm.ServiceSpec, now time.Time) error {
 		return err
 	}
 	if object.IsJob(spec.Mode) {
-		return fmt.Errorf("label %s: a job has no routes", routes[0].Label("host"))
+		return fmt.Errorf("label %s: a job cannot have HTTP routes", routes[0].Label("host"))
 	}
 	if err := d.checkWildcards(routes); err != nil {
 		return err
@@ -171,7 +171,7 @@ func (d Draft) checkSecrets(service swarm.Annotations, routes []httpspec.Route, 
 		}
 	}
 	if size > maxRoutes {
-		return fmt.Errorf("labels skep.http.*: the routes of a service, with their users, have at most %d KiB", maxRoutes>>10)
+		return fmt.Errorf("labels skep.http.*: the routes of a service, including their users, are limited to %d KiB", maxRoutes>>10)
 	}
 	return nil
 }

@@ -100,11 +100,11 @@ func TestCheck_RefusesWhatCannotWork(t *testing.T) {
 		"label skep.http.port is among the container's labels": func(s *swarm.ServiceSpec) {
 			s.TaskTemplate.ContainerSpec.Labels = map[string]string{"skep.http.port": "80"}
 		},
-		"a job has no routes":      func(s *swarm.ServiceSpec) { s.Mode.GlobalJob = &swarm.GlobalJob{} },
-		"label skep.ingress.ipv6:": func(s *swarm.ServiceSpec) { s.Labels["skep.ingress.ipv6"] = "on" },
-		"port '80' is already":     publish(swarm.PortConfig{PublishedPort: 80}),
-		"port '443' is already":    publish(swarm.PortConfig{PublishedPort: 443, PublishMode: swarm.PortConfigPublishModeHost}),
-		"":                         publish(swarm.PortConfig{PublishedPort: 443, Protocol: "udp"}),
+		"a job cannot have HTTP routes": func(s *swarm.ServiceSpec) { s.Mode.GlobalJob = &swarm.GlobalJob{} },
+		"label skep.ingress.ipv6:":      func(s *swarm.ServiceSpec) { s.Labels["skep.ingress.ipv6"] = "on" },
+		"port '80' is already":          publish(swarm.PortConfig{PublishedPort: 80}),
+		"port '443' is already":         publish(swarm.PortConfig{PublishedPort: 443, PublishMode: swarm.PortConfigPublishModeHost}),
+		"":                              publish(swarm.PortConfig{PublishedPort: 443, Protocol: "udp"}),
 	} {
 		s := spec("new", "host=a.test port=80")
 		change(&s)
@@ -143,13 +143,13 @@ func TestCheck_ReadsSecretsAsPeopleSaveThem(t *testing.T) {
 		{tls, nameless + namelessKey, "has no subjectAltName"},
 		{tls, cert, "must have a certificate and its private key"},
 		{tls, cert + oldKey, "must begin with the certificate that its key belongs to"},
-		{tls, cert + strings.ReplaceAll(key, "PRIVATE", "ENCRYPTED PRIVATE"), "has a key with a password"},
+		{tls, cert + strings.ReplaceAll(key, "PRIVATE", "ENCRYPTED PRIVATE"), "has a password-protected key"},
 		{tls, oldCert + oldKey, "expired on"},
 		{tls, strings.Repeat(cert, 200) + key, "has more than 32 KiB"},
 		{auth, "# staff\n\n ann:" + hash + " \nbob:" + hash, ""},
 		{auth, asWindowsSaves("ann:" + hash + "\n"), ""},
-		{auth, "ann:" + hash + "\nbob:sesame", "line 2: want NAME:HASH"},
-		{auth, "ann:" + strings.ReplaceAll(hash, "$", "$$"), "line 1: want NAME:HASH"},
+		{auth, "ann:" + hash + "\nbob:sesame", "line 2: expected NAME:HASH"},
+		{auth, "ann:" + strings.ReplaceAll(hash, "$", "$$"), "line 1: expected NAME:HASH"},
 		{auth, "ann:" + strings.Replace(hash, "05", "20", 1), "cost 20"},
 		{auth, "ann:" + hash + "\nann:" + hash, "line 2: an earlier line"},
 		{auth, "\n", "has no user"},

@@ -45,7 +45,7 @@ func (d Draft) checkWildcards(routes []httpspec.Route) error {
 		for _, host := range r.Names() {
 			if r.TLS == httpspec.Auto && httpspec.Wildcard(host) && (!exist || !ByDNS(settings, host)) {
 				return fmt.Errorf("label %s: %s is a wildcard, which needs a DNS provider for its zone: "+
-					"add one with skep http dns add, or set the label to secret:NAME or internal", r.Label("tls"), host)
+					"add one with 'skep http dns add', or set the label to secret:NAME or internal", r.Label("tls"), host)
 			}
 		}
 	}

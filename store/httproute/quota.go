@@ -72,16 +72,16 @@ func Limited(snap *store.Snapshot, c *object.Certificate, now time.Time) *OrderL
 	if until := roomAt(c.Failed, FailuresPerHour, time.Hour, now); !until.IsZero() {
 		text := c.Error // why they failed
 		if text == "" {
-			text = fmt.Sprintf("%d validations have failed within an hour, which is the authority's limit", FailuresPerHour)
+			text = fmt.Sprintf("%d validations have failed within an hour, which is the CA's rate limit", FailuresPerHour)
 		}
 		return &OrderLimit{Cause: text, Until: until}
 	}
 	if until := issuableAt(c, now); until.After(now) {
-		return &OrderLimit{Until: until, Cause: fmt.Sprintf("the name got %d certificates within a week, which is the authority's limit: "+
-			"the next is ordered at %s", IssuedPerWeek, until.UTC().Format(time.RFC3339))}
+		return &OrderLimit{Until: until, Cause: fmt.Sprintf("%d certificates were issued for this name within a week, which is the CA's rate limit: "+
+			"the next one will be ordered at %s", IssuedPerWeek, until.UTC().Format(time.RFC3339))}
 	}
 	if until := roomAt(orders(snap, c.Order.Directory), ordersPerWindow, OrderWindow, now); !until.IsZero() {
-		return &OrderLimit{Until: until, Cause: "the swarm has reached the authority's limit of 300 orders in 3 hours: the name waits for its turn"}
+		return &OrderLimit{Until: until, Cause: "the swarm has reached the CA's rate limit of 300 orders in 3 hours: this certificate will be ordered later"}
 	}
 	return nil
 }

@@ -102,13 +102,13 @@ func parsePair(text []byte) (p Pair, err error) {
 		case block.Type == "CERTIFICATE":
 			p.Chain = append(p.Chain, pem.EncodeToMemory(block)...)
 		case block.Type == "ENCRYPTED PRIVATE KEY" || block.Headers["DEK-Info"] != "":
-			return p, errors.New("has a key with a password: remove that with openssl pkey")
+			return p, errors.New("has a password-protected key: remove the password with 'openssl pkey'")
 		case strings.HasSuffix(block.Type, "PRIVATE KEY"):
 			p.Key = pem.EncodeToMemory(block)
 		}
 	}
 	if len(p.Chain) == 0 || len(p.Key) == 0 {
-		return p, errors.New("must have a certificate and its private key, in PEM: cat fullchain.pem privkey.pem")
+		return p, errors.New("must have a certificate and its private key, in PEM format, as 'cat fullchain.pem privkey.pem' prints them")
 	}
 	pair, err := tls.X509KeyPair(p.Chain, p.Key)
 	if err != nil {
@@ -128,16 +128,16 @@ func parseUsers(text string) (map[string]string, error) {
 		cost, err := bcrypt.Cost([]byte(hash))
 		switch {
 		case name == "" || err != nil || len(hash) != 60 || !utf8.ValidString(line):
-			return nil, fmt.Errorf("line %d: want NAME:HASH with a bcrypt hash, as htpasswd -nB NAME prints it", i+1)
+			return nil, fmt.Errorf("line %d: expected NAME:HASH with a bcrypt hash, as 'htpasswd -nB NAME' prints it", i+1)
 		case cost > maxCost:
-			return nil, fmt.Errorf("line %d: the hash has the cost %d, and the limit is %d", i+1, cost, maxCost)
+			return nil, fmt.Errorf("line %d: the bcrypt hash has the cost %d, but the limit is %d", i+1, cost, maxCost)
 		case users[name] != "":
-			return nil, fmt.Errorf("line %d: an earlier line has the same name", i+1)
+			return nil, fmt.Errorf("line %d: an earlier line has the same user name", i+1)
 		}
 		users[name] = hash
 	}
 	if len(users) == 0 {
-		return nil, errors.New("has no user: want lines NAME:HASH, as htpasswd -nB NAME prints them")
+		return nil, errors.New("has no user: expected lines of NAME:HASH, as 'htpasswd -nB NAME' prints them")
 	}
 	return users, nil
 }

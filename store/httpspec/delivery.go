@@ -127,7 +127,7 @@ func parseMessage(value string) (string, error) {
 	case value == "" || slices.Contains([]string{"no", "off", "yes", "on"}, strings.ToLower(value)):
 		return "", fmt.Errorf("%q is not true, false or a message for visitors", value)
 	case len(value) > maxMessage || !utf8.ValidString(value):
-		return "", errors.New("a message for visitors has up to 2 KiB of UTF-8")
+		return "", errors.New("the message for visitors must be at most 2 KiB of UTF-8")
 	}
 	return value, nil
 }

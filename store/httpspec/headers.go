@@ -63,11 +63,11 @@ func (o *Options) setHeader(key, value string) error {
 	case err != nil:
 		return err
 	case len(value) > maxHeaderValue || !utf8.ValidString(value) || strings.ContainsFunc(value, unicode.IsControl):
-		return fmt.Errorf("the value of a header is one line of up to %d KiB, without control characters", maxHeaderValue>>10)
+		return fmt.Errorf("a header value must be one line of up to %d KiB, without control characters", maxHeaderValue>>10)
 	case hasHeader(*headers, name):
 		return errors.New("another label names the same header")
 	case len(*headers) == maxHeaders:
-		return fmt.Errorf("a route sets at most %d headers in each direction", maxHeaders)
+		return fmt.Errorf("a route can set at most %d headers in each direction", maxHeaders)
 	}
 	*headers = append(*headers, Header{Name: name, Value: value})
 	return nil
@@ -80,12 +80,12 @@ func hasHeader(headers []Header, name string) bool {
 func parseHeaderName(text string) (string, error) {
 	odd := func(c rune) bool { return !nameChar(c) && (c < 'A' || c > 'Z') }
 	if text == "" || len(text) > maxHeaderName || strings.ContainsFunc(text, odd) {
-		return "", fmt.Errorf("%q is not the name of a header, which has letters, digits, dashes and underscores", shorten(text))
+		return "", fmt.Errorf("%q is not a valid header name: use only letters, digits, dashes and underscores", shorten(text))
 	}
 	name := textproto.CanonicalMIMEHeaderKey(text)
 	switch name {
 	case "Host", "Content-Length", "Transfer-Encoding", "Connection", "Proxy-Connection", "Keep-Alive", "Upgrade", "Te", "Trailer", "Expect", "Http2-Settings":
-		return "", fmt.Errorf("only the proxy sets %s, because it decides where a message goes or ends", name)
+		return "", fmt.Errorf("only the proxy sets %s, because that header controls how HTTP messages are routed or framed", name)
 	}
 	return name, nil
 }

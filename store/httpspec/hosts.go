@@ -69,7 +69,7 @@ func check(routes []Route) error {
 			return err
 		}
 		if names += len(r.Hosts) + len(r.Redirects); names > MaxHosts {
-			return fmt.Errorf("label %s: a service has at most %d hosts", r.Label("host"), MaxHosts)
+			return fmt.Errorf("label %s: a service can have at most %d hosts", r.Label("host"), MaxHosts)
 		}
 		for j := range i {
 			if err := r.Beside(&routes[j], "label "+routes[j].Label("host")); err != nil {
@@ -83,13 +83,13 @@ func check(routes []Route) error {
 func (r *Route) check() error {
 	switch {
 	case len(r.Hosts) == 0:
-		return fmt.Errorf("label %s is missing: it has the names that the route answers for", r.Label("host"))
+		return fmt.Errorf("label %s is missing: set it to the host names of the route", r.Label("host"))
 	case r.Port == 0:
-		return fmt.Errorf("label %s is missing: it has the port that the container listens on", r.Label("port"))
+		return fmt.Errorf("label %s is missing: set it to the port that the container listens on", r.Label("port"))
 	case r.Strip && r.Path == "/":
 		return fmt.Errorf("label %s: there is nothing to strip without %s", r.Label("strip"), r.Label("path"))
 	case len(r.Redirects) > 0 && Wildcard(r.Hosts[0]):
-		return fmt.Errorf("label %s: it leads to the first host, which can't be a wildcard", r.Label("redirect"))
+		return fmt.Errorf("label %s: redirects go to the route's first host, so that host can't be a wildcard", r.Label("redirect"))
 	}
 	for _, host := range r.Names() {
 		if err := r.checkHost(host); err != nil {
@@ -105,7 +105,7 @@ func (r *Route) checkHost(host string) error {
 	case slices.Contains(r.Hosts, host) && slices.Contains(r.Redirects, host):
 		return errors.New("is also a host of the route")
 	case err == nil && r.TLS != Off:
-		return fmt.Errorf("is an address, for which there is no certificate: use a name, or set %s to off", r.Label("tls"))
+		return fmt.Errorf("is an IP address, for which no certificate can be issued: use a host name, or set %s to off", r.Label("tls"))
 	}
 	return nil
 }
@@ -129,7 +129,7 @@ func (r *Route) Beside(other *Route, owner string) error {
 		case r.Path == other.Path || slices.Contains(r.Redirects, host) || slices.Contains(other.Redirects, host):
 			return fmt.Errorf("label %s: %s is already in use by %s", r.labelOf(host), host+strings.TrimSuffix(r.Path, "/"), owner)
 		case r.Certificate(host) != other.Certificate(host):
-			return fmt.Errorf("label %s: %s is also served by %s, which has another value: all paths of a host need the same", r.Label("tls"), host, owner)
+			return fmt.Errorf("label %s: %s is also served by %s, which has a different value: all paths of a host must use the same TLS setting", r.Label("tls"), host, owner)
 		}
 	}
 	return nil

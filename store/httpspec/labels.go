@@ -58,11 +58,11 @@ func read(named map[string]*Route, labels map[string]string, label string) error
 	name, key, hasName := splitLabel(labels, rest)
 	switch {
 	case !ok || strings.Contains(key, ".") && !isHeaderKey(key):
-		return fmt.Errorf("unknown: want %sKEY or %sNAME.KEY, where KEY is %s", labelspec.HTTPPrefix, labelspec.HTTPPrefix, keys)
+		return fmt.Errorf("unknown label: expected %sKEY or %sNAME.KEY, where KEY is %s", labelspec.HTTPPrefix, labelspec.HTTPPrefix, keys)
 	case hasName && !validLabel(name):
-		return errors.New("the name of a route has up to 63 lower-case letters, digits, dashes and underscores")
+		return errors.New("a route name must consist of up to 63 lower-case letters, digits, dashes and underscores")
 	case named[name] == nil && len(named) == MaxRoutes:
-		return fmt.Errorf("a service has at most %d routes", MaxRoutes)
+		return fmt.Errorf("a service can have at most %d routes", MaxRoutes)
 	case named[name] == nil:
 		named[name] = &Route{Name: name, Path: "/", TLS: Auto}
 	}
@@ -132,11 +132,11 @@ func parsePath(value string) (string, error) {
 	odd := func(c rune) bool { return c <= ' ' || c > '~' || strings.ContainsRune(`"#%*;<>?[\]^{|}`+"`", c) }
 	switch {
 	case len(path) > MaxPath:
-		return "", fmt.Errorf("a path has at most %d characters", MaxPath)
+		return "", fmt.Errorf("a path can have at most %d characters", MaxPath)
 	case len(segments) < 2 || segments[0] != "" || strings.ContainsFunc(path, odd):
-		return "", fmt.Errorf("%q is not a prefix such as /api: it begins with a slash, and has no wildcard, query or escape", value)
+		return "", fmt.Errorf("%q is not a prefix such as /api: it must begin with a slash, and contain no wildcard, query or escape", value)
 	case slices.ContainsFunc(segments[1:], func(s string) bool { return s == "" || s == "." || s == ".." }):
-		return "", fmt.Errorf("%q has an empty segment, or one of dots", value)
+		return "", fmt.Errorf("%q has an empty path segment, or one that consists of dots", value)
 	}
 	return path, nil
 }

@@ -54,12 +54,12 @@ func TestParse_NamesTheWrongLabel(t *testing.T) {
 		fmt.Fprintf(&hosts, "h%d.test,", i)
 	}
 	for text, want := range map[string]string{
-		site + "hots=x":                "skep.http.hots: unknown: the keys are host, port",
+		site + "hots=x":                "skep.http.hots: unknown label: the supported keys are host, port",
 		site + "Host=x":                "skep.http.Host: unknown",
-		site + "skep.https.host=x":     "skep.https.host: unknown: want skep.http.KEY",
+		site + "skep.https.host=x":     "skep.https.host: unknown label: expected skep.http.KEY",
 		site + "Skep.HTTP.host=x":      "Skep.HTTP.host: unknown",
 		site + "a.b.host=x":            "skep.http.a.b.host: unknown",
-		site + "API.host=x":            "skep.http.API.host: the name of a route",
+		site + "API.host=x":            "skep.http.API.host: a route name",
 		site + "api.host=b.test":       "skep.http.api.port is missing",
 		"port=80":                      "skep.http.host is missing",
 		"port=80|host=":                "skep.http.host: want 1 to 100 names",
@@ -77,8 +77,8 @@ func TestParse_NamesTheWrongLabel(t *testing.T) {
 		site + "path=":                 "is not a prefix",
 		site + "path=/api/*":           "is not a prefix",
 		site + "path=/a%2fb":           "is not a prefix",
-		site + "path=/a/../b":          "one of dots",
-		site + "path=//":               "empty segment",
+		site + "path=/a/../b":          "one that consists of dots",
+		site + "path=//":               "empty path segment",
 		site + "strip=true":            "nothing to strip",
 		site + "path=/a|strip=yes":     "neither true nor false",
 		site + "tls=true":              "is not auto, off, internal or secret:NAME",

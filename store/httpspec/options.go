@@ -108,7 +108,7 @@ func (o *Options) setOption(key, value string) (err error) {
 	case requestHeader, responseHeader:
 		err = fmt.Errorf("the name of the header is missing, as in %s.X-Name", key)
 	default:
-		err = fmt.Errorf("unknown: the keys are %s", keys)
+		err = fmt.Errorf("unknown label: the supported keys are %s", keys)
 	}
 	return err
 }
@@ -132,7 +132,7 @@ func ParseTarget(value string) (string, error) {
 	_, err := url.ParseRequestURI(value)
 	odd := func(c rune) bool { return c <= ' ' || c > '~' || c == '#' }
 	if err != nil || !strings.HasPrefix(value, "/") || len(value) > MaxPath || strings.ContainsFunc(value, odd) {
-		return "", fmt.Errorf("%q is not a path such as /health: it begins with a slash, and has up to %d characters of ASCII without spaces", shorten(value), MaxPath)
+		return "", fmt.Errorf("%q is not a path such as /health: it must begin with a slash, and have up to %d ASCII characters without spaces", shorten(value), MaxPath)
 	}
 	return value, nil
 }
@@ -143,8 +143,8 @@ func parseAuthURL(value string) (host, target string, err error) {
 	name, path, _ := strings.Cut(rest, "/")
 	host, ok := parseHost(name)
 	if !ok || Wildcard(host) || scheme != "http" && scheme != "https" {
-		return "", "", errors.New("want the URL of a route of this swarm, without a port, such as https://auth.example.com/verify: " +
-			"give the service that authenticates a route, and name its host")
+		return "", "", errors.New("expected the URL of a route of this swarm, without a port, such as https://auth.example.com/verify: " +
+			"add a route to the authentication service, and use that route's host")
 	}
 	target, err = ParseTarget("/" + path)
 	return host, target, err

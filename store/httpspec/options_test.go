@@ -42,10 +42,10 @@ func TestParse_ReadsOptions(t *testing.T) {
 
 func TestParse_NamesTheWrongOption(t *testing.T) {
 	for text, want := range map[string]string{
-		"request-header.A=secret\r\nB: 2":       "skep.http.request-header.A: the value of a header is one line",
-		"response-header.A=secret\x00":          "is one line",
-		"response-header.A B=1":                 "is not the name of a header",
-		"response-header.=1":                    "is not the name of a header",
+		"request-header.A=secret\r\nB: 2":       "skep.http.request-header.A: a header value must be one line",
+		"response-header.A=secret\x00":          "must be one line",
+		"response-header.A B=1":                 "is not a valid header name",
+		"response-header.=1":                    "is not a valid header name",
 		"response-header=A: 1":                  "the name of the header is missing",
 		"request-header.host=b.test":            "only the proxy sets Host",
 		"response-header.content-length=1":      "only the proxy sets Content-Length",
@@ -53,8 +53,8 @@ func TestParse_NamesTheWrongOption(t *testing.T) {
 		"hsts=yes":                              "is not true, false, subdomains or preload",
 		"hsts=true|tls=off":                     "skep.http.hsts: browsers ignore it",
 		"sticky=JSESSIONID":                     "is not true, false or cross-site",
-		"forward-auth=http://authelia:9091/api": "want the URL of a route",
-		"forward-auth=https://a:secret@b.test/": "want the URL of a route",
+		"forward-auth=http://authelia:9091/api": "expected the URL of a route",
+		"forward-auth=https://a:secret@b.test/": "expected the URL of a route",
 		"forward-auth=https://b.test/a b":       "is not a path",
 		"forward-auth-headers=Remote-User":      "nothing to copy",
 		"check=health":                          "skep.http.check: \"health\" is not a path",

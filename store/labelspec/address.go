@@ -53,7 +53,7 @@ func Addresses(bindings []Binding, p swarm.PortConfig) (addresses []netip.Addr) 
 func Bindings(labels map[string]string) ([]Binding, error) {
 	all, err := appendList(nil, labels[PublishAddress], binding)
 	if err == nil && len(all) > maxBindings {
-		err = fmt.Errorf("it has %d items, and at most %d are possible", len(all), maxBindings)
+		err = fmt.Errorf("it has %d items, but the limit is %d", len(all), maxBindings)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("label %s: %w", PublishAddress, err)

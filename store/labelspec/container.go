@@ -125,7 +125,7 @@ func word(value string) (string, error) {
 func domain(value string) (string, error) {
 	const kernelLimit = 64
 	if len(value) > kernelLimit {
-		return "", errors.New("a domain name has at most 64 bytes")
+		return "", errors.New("a domain name can have at most 64 bytes")
 	}
 	return word(value)
 }

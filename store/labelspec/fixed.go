@@ -33,7 +33,7 @@ func FixedAddresses(options map[string]string) (list []netip.Addr, _ error) {
 func ReservedAddresses(labels map[string]string) ([]netip.Addr, error) {
 	list, err := appendList(nil, labels[Reserved], netip.ParseAddr)
 	if err != nil {
-		return nil, fmt.Errorf("label %s: want IP addresses between commas: %w", Reserved, err)
+		return nil, fmt.Errorf("label %s: expected comma-separated IP addresses: %w", Reserved, err)
 	}
 	return list, nil
 }

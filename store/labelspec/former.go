@@ -72,7 +72,7 @@ func CheckPayloadLabels(old, given map[string]string) error {
 			continue
 		}
 		if label != Rotate {
-			return fmt.Errorf("label %.100s: unknown: the only one for secrets and configs is %s", label, Rotate)
+			return fmt.Errorf("label %.100s: unknown label: the only one supported for secrets and configs is %s", label, Rotate)
 		}
 		if _, err := strconv.ParseBool(value); err != nil {
 			return fmt.Errorf("label %s: %.100q is neither true nor false", label, value)

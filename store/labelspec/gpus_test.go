@@ -22,7 +22,7 @@ func TestApply_ReadsGPUsAsDockerRunDoes(t *testing.T) {
 		"some":                           `"some" is not valid: want all, a count`,
 		"1,2":                            "is not valid",
 		"colour=red":                     "is not valid",
-		"1,device=0":                     "give a count or devices",
+		"1,device=0":                     "specify either a count or device IDs",
 	} {
 		var h container.HostConfig
 		err := labelspec.Apply(map[string]string{labelspec.GPUs: value}, &container.Config{}, &h)

@@ -77,7 +77,7 @@ func tmpfs(value string) (map[string]string, error) {
 			return nil, wrong(item, "PATH[:OPTIONS] with an absolute path below /, such as /run:size=64m")
 		}
 		if _, twice := mounts[last]; twice {
-			return nil, fmt.Errorf("%.80q is named twice", last)
+			return nil, fmt.Errorf("%.80q is specified twice", last)
 		}
 		mounts[last] = options
 	}

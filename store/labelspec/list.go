@@ -14,7 +14,7 @@ func List(value string) ([]string, error) {
 	if !isArray(value) {
 		items = strings.Split(value, ",")
 	} else if json.Unmarshal([]byte(value), &items) != nil {
-		return nil, errors.New(`not a list: want items between commas, or a JSON array of strings such as ["a","b"]`)
+		return nil, errors.New(`not a list: expected comma-separated items, or a JSON array of strings such as ["a","b"]`)
 	}
 	for i := range items {
 		items[i] = strings.TrimSpace(items[i])

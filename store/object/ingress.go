@@ -57,12 +57,12 @@ func PublishedAs(labels map[string]string, ports []swarm.PortConfig) (source, un
 		}
 	}
 	if foreign > 0 {
-		unserved = fmt.Sprintf("%d of %d published ports: the routing mesh carries tcp and udp", foreign, published)
+		unserved = fmt.Sprintf("%d of %d published ports: the routing mesh supports only tcp and udp", foreign, published)
 	}
 	switch {
 	case published == foreign:
 	case Source(labels) == labelspec.SourceSNAT:
-		source = fmt.Sprintf("snat: the label %s says so", labelspec.IngressSource)
+		source = fmt.Sprintf("snat: set by the label %s", labelspec.IngressSource)
 	case late:
 		source = fmt.Sprintf("snat on all but the first %d published ports", labelspec.KeptPorts)
 	}

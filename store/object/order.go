@@ -70,7 +70,7 @@ func (s *Service) RolledBackOrder() *StartOrder {
 	case s.Order != nil && s.Order.Run.Deploy == o.Run.Deploy:
 		o.Run = s.Order.Run
 	default:
-		o.Run = PreDeployRun{Deploy: o.Run.Deploy, State: PreDeployFailed, Base: s.ClearedVersion(), Error: "it has never succeeded for the spec of this rollback"}
+		o.Run = PreDeployRun{Deploy: o.Run.Deploy, State: PreDeployFailed, Base: s.ClearedVersion(), Error: "it has never succeeded for the version that this rollback returns to"}
 	}
 	return &o
 }

@@ -135,7 +135,7 @@ type limited struct{ strings.Builder }
 
 func (l *limited) Write(p []byte) (int, error) {
 	if l.Len()+len(p) > maxExpanded {
-		return 0, fmt.Errorf("template grows past %d bytes", maxExpanded)
+		return 0, fmt.Errorf("template output exceeds %d bytes", maxExpanded)
 	}
 	return l.Builder.Write(p)
 }

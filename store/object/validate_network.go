@@ -93,7 +93,7 @@ func validateAuxiliary(n *Network) error {
 			for _, c := range n.Spec.IPAMOptions.Configs {
 				in = in || hostOf(c.Subnet, a)
 				if c.Gateway == a {
-					return invalid("auxiliary address %s is the gateway's", a)
+					return invalid("auxiliary address %s is the gateway's address", a)
 				}
 			}
 		}
@@ -121,7 +121,7 @@ func networkOptions(n *Network) error {
 	if d := n.Spec.DriverConfiguration; d != nil {
 		for _, name := range slices.Sorted(maps.Keys(d.Options)) {
 			if reserved(name) && name != OptionEncrypted && name != OptionMTU && name != OptionVNI {
-				return invalid("unknown option %q of an overlay network: there are %s, %s and %s", name, OptionEncrypted, OptionMTU, OptionVNI)
+				return invalid("unknown option %q of an overlay network: the supported options are %s, %s and %s", name, OptionEncrypted, OptionMTU, OptionVNI)
 			}
 		}
 	}
@@ -144,7 +144,7 @@ func networkOptions(n *Network) error {
 		least = minMTUv6
 	}
 	if mtu, err := strconv.Atoi(text); err != nil || mtu < least || mtu > maxMTU {
-		return invalid("invalid MTU %q: it is a number from %d to %d", text, least, maxMTU)
+		return invalid("invalid MTU %q: must be a number from %d to %d", text, least, maxMTU)
 	}
 	return nil
 }

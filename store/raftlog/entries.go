@@ -68,14 +68,14 @@ func (l *Log) StoreLogs(logs []*raft.Log) error {
 		b := l.bounds
 		if b.empty() {
 			if end := l.noted(notedKey); logs[0].Index > end+1 {
-				return fmt.Errorf("entry %d follows a snapshot of %d", logs[0].Index, end)
+				return fmt.Errorf("entry %d cannot follow a snapshot at index %d", logs[0].Index, end)
 			}
 			b = bounds{logs[0].Index, logs[0].Index - 1}
 		}
 		sealed := make([]*raft.Log, 0, len(logs)+1)
 		for _, log := range logs {
 			if log.Index != b.Last+1 {
-				return fmt.Errorf("entry %d follows entry %d", log.Index, b.Last)
+				return fmt.Errorf("entry %d cannot follow entry %d", log.Index, b.Last)
 			}
 			b.Last = log.Index
 			l.keepReserve(len(log.Data))
@@ -109,7 +109,7 @@ func (l *Log) DeleteRange(first, last uint64) error {
 		case last >= b.Last:
 			b.Last = first - 1
 		default:
-			return fmt.Errorf("entries %d to %d are amidst %d to %d", first, last, b.First, b.Last)
+			return fmt.Errorf("entries %d to %d are in the middle of the log, which holds %d to %d", first, last, b.First, b.Last)
 		}
 		return l.shrink(b)
 	})
@@ -185,10 +185,10 @@ func (l *Log) load(snapshot uint64) error {
 		}
 	}
 	if l.bounds.First > snapshot+1 || max(snapshot, l.bounds.Last) < l.noted(notedKey) {
-		return fmt.Errorf("%w: it holds %d to %d and the newest whole snapshot is of %d", ErrDamaged, l.bounds.First, l.bounds.Last, snapshot)
+		return fmt.Errorf("%w: it holds entries %d to %d, and the newest intact snapshot is at index %d", ErrDamaged, l.bounds.First, l.bounds.Last, snapshot)
 	}
 	if bad > 0 {
-		l.cfg.Logger.Warn("gave up damaged log entries that a snapshot covers", "index", bad)
+		l.cfg.Logger.Warn("discarded damaged Raft log entries that a snapshot covers", "index", bad)
 		return l.shrink(bounds{bad + 1, max(l.bounds.Last, bad)})
 	}
 	return l.sweep()

@@ -16,7 +16,7 @@ import (
 var ErrInUse = errors.New("in use by another process")
 
 // ErrForeign is returned for the directory of another replica or another swarm.
-var ErrForeign = errors.New("belongs to another member")
+var ErrForeign = errors.New("belongs to another Raft member")
 
 func (c *Config) owner() string {
 	return fmt.Sprintf("cluster %s member %s\n", c.ClusterID, c.NodeID)
@@ -45,7 +45,7 @@ func claimed(f *os.File, cfg Config) (bool, error) {
 	case !strings.HasPrefix(string(noted), "cluster "): // damaged: the sealed files prove the owner
 		return true, nil
 	}
-	return false, fmt.Errorf("%s %w: it is of %q, and this is %q", cfg.Dir, ErrForeign, strings.TrimSpace(string(noted)), strings.TrimSpace(owner))
+	return false, fmt.Errorf("%s %w: its owner is %q, but this manager is %q", cfg.Dir, ErrForeign, strings.TrimSpace(string(noted)), strings.TrimSpace(owner))
 }
 
 // lock locks the directory until the file is closed or the process ends.

@@ -111,7 +111,7 @@ const (
 
 // ErrNewer is returned for a log that a newer version of this program has
 // written.
-var ErrNewer = errors.New("written by a newer version of this program: start that one, or a newer one")
+var ErrNewer = errors.New("written by a newer version of Skep: run that version or a later one")
 
 // Open opens the log in cfg.Dir, or creates it, and reads all of it.
 func Open(cfg Config) (*Log, *Snapshots, error) {

@@ -187,7 +187,7 @@ func TestLog_OfAnotherIsRefusedByName(t *testing.T) {
 	node.NodeID, cluster.ClusterID = "other", "elsewhere"
 	for _, other := range []raftlog.Config{node, cluster} {
 		_, _, err := raftlog.Open(other)
-		want := fmt.Sprintf("%s belongs to another member: it is of %q, and this is %q", cfg.Dir, "cluster c member n", "cluster "+other.ClusterID+" member "+other.NodeID)
+		want := fmt.Sprintf("%s belongs to another Raft member: its owner is %q, but this manager is %q", cfg.Dir, "cluster c member n", "cluster "+other.ClusterID+" member "+other.NodeID)
 		if !errors.Is(err, raftlog.ErrForeign) || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %s", err, want)
 		}

@@ -28,19 +28,19 @@ const resealBatch = 256
 // keys, and Reseal can be called again.
 func Reseal(ctx context.Context, l *Log, s *Snapshots) error {
 	if err := l.reseal(ctx); err != nil {
-		return fmt.Errorf("seal raft log anew: %w", err)
+		return fmt.Errorf("re-encrypt raft log: %w", err)
 	}
 	if err := s.reseal(ctx); err != nil {
-		return fmt.Errorf("seal snapshots anew: %w", err)
+		return fmt.Errorf("re-encrypt snapshots: %w", err)
 	}
 	if err := errors.Join(l.current(ctx), s.current()); err != nil {
-		return fmt.Errorf("seal anew: %w", err)
+		return fmt.Errorf("re-encrypt: %w", err)
 	}
 	return nil
 }
 
 // errOldKey is returned if something is still sealed with an older key.
-var errOldKey = errors.New("sealed with an older key")
+var errOldKey = errors.New("encrypted with an older key")
 
 func (l *Log) reseal(ctx context.Context) error {
 	for next := uint64(0); ; {
@@ -59,7 +59,7 @@ func (l *Log) reseal(ctx context.Context) error {
 func (l *Log) resealFrom(next *uint64) (done bool, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	err = l.health.run("seal log entries anew", func() error {
+	err = l.health.run("re-encrypt log entries", func() error {
 		*next = max(*next, l.bounds.First)
 		var batch []*raft.Log
 		for ; *next <= l.bounds.Last && len(batch) < resealBatch; *next++ {
@@ -127,7 +127,7 @@ func (l *Log) current(ctx context.Context) error {
 	old := false
 	l.mu.RLock()
 	defer l.mu.RUnlock()
-	err := l.health.run("look at vote", func() error {
+	err := l.health.run("check vote", func() error {
 		sealed, err := l.inner.Get([]byte(stableKey))
 		if errors.Is(err, raftboltdb.ErrKeyNotFound) {
 			return nil
@@ -145,7 +145,7 @@ func (l *Log) currentAt(index uint64) error {
 	old := false
 	l.mu.RLock()
 	defer l.mu.RUnlock()
-	err := l.health.run("look at log entry", func() error {
+	err := l.health.run("check log entry", func() error {
 		e, err := l.resealed(index)
 		if errors.Is(err, raft.ErrLogNotFound) { // deleted meanwhile
 			return nil

@@ -15,7 +15,7 @@ import (
 // old group with a new, empty member. So requests name the member that they are for,
 // in a field that Raft no longer uses.
 
-var errAnother = errors.New("this request is for another member of this node")
+var errAnother = errors.New("this request is addressed to a different Raft member ID on this node")
 
 // addressee returns that field of a request, or nil.
 //

@@ -42,7 +42,7 @@ func (l *haltingLog) GetLog(index uint64, log *raft.Log) error {
 		runtime.Goexit()
 	}
 	if errors.Is(err, raft.ErrLogNotFound) && l.m.running() && index > l.m.raft.AppliedIndex() && index <= l.m.raft.CommitIndex() {
-		err = fmt.Errorf("%w: entry %d is committed, and missing", ErrDamaged, index)
+		err = fmt.Errorf("%w: entry %d is committed but missing from the log", ErrDamaged, index)
 	}
 	return l.m.halt(err)
 }

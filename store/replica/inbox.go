@@ -155,7 +155,7 @@ func (m *Member) cut(req *raft.InstallSnapshotRequest) error {
 		return a.Error
 	}
 	if r, ok := a.Response.(*raft.AppendEntriesResponse); !ok || !r.Success {
-		return errors.New("cut log: refused")
+		return errors.New("truncate raft log: refused")
 	}
 	return nil
 }

@@ -73,7 +73,7 @@ func (m *Member) AddVoter(ctx context.Context, id, nodeID string) error {
 // it would neither stand for election nor vote for members without the change.
 func (m *Member) DemoteVoter(ctx context.Context, id string) error {
 	if id == m.cfg.ID && m.Leading() && !m.alone() {
-		return errkind.Errorf(errdefs.ErrFailedPrecondition, "demote voter %s: it leads: transfer the leadership first", id)
+		return errkind.Errorf(errdefs.ErrFailedPrecondition, "demote voter %s: it is the leader; transfer the leadership first", id)
 	}
 	return m.change(ctx, "demote voter "+id, func() raft.IndexFuture {
 		return m.raft.DemoteVoter(raft.ServerID(id), 0, requestTimeout)
@@ -82,7 +82,7 @@ func (m *Member) DemoteVoter(ctx context.Context, id string) error {
 
 // ErrRemoved is returned by Run of a leader that removed itself. (Raft does not
 // tell a follower that it was removed.)
-var ErrRemoved = errors.New("removed from the group")
+var ErrRemoved = errors.New("removed from the Raft cluster")
 
 // Remove removes a member from the group for good. A leader that removes itself
 // returns from Run with ErrRemoved.
@@ -121,7 +121,7 @@ func (m *Member) change(ctx context.Context, what string, call func() raft.Index
 	}
 	// Raft has no error variable for it.
 	if strings.Contains(err.Error(), "at least one voter") {
-		return errkind.Errorf(errdefs.ErrFailedPrecondition, "%s: it is the last manager that votes", what)
+		return errkind.Errorf(errdefs.ErrFailedPrecondition, "%s: it is the last voting manager", what)
 	}
 	return fmt.Errorf("%s: %w: %w", what, ErrUnknownOutcome, err)
 }

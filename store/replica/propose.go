@@ -22,7 +22,7 @@ const retryPause = 25 * time.Millisecond
 
 // ErrUnknownOutcome is returned if a change may have been made, or may still be
 // made.
-var ErrUnknownOutcome = errors.New("the outcome is unknown")
+var ErrUnknownOutcome = errors.New("it is unknown whether the change was applied")
 
 // NoLeader returns the error for requests that need a leader while there is none.
 func NoLeader() error {
@@ -67,7 +67,7 @@ func (m *Member) Propose(ctx context.Context, tx *store.Tx) (uint64, error) {
 	// The change is made. If this member shuts down before it has applied it, for
 	// example because it demoted itself, that is still a success.
 	if err := m.reach(ctx, index); err != nil && !errors.Is(err, errShutdown) {
-		return 0, fmt.Errorf("see own change: %w: %w", ErrUnknownOutcome, err)
+		return 0, fmt.Errorf("wait for the change to be applied on this manager: %w: %w", ErrUnknownOutcome, err)
 	}
 	return index, nil
 }
@@ -127,7 +127,7 @@ func (m *Member) ReadIndex(ctx context.Context) (uint64, error) {
 }
 
 // errLost is returned if there was no reply to a request.
-var errLost = errors.New("no answer from the leader")
+var errLost = errors.New("no response from the leader")
 
 // onLeader runs a request on the leader: by here if that is this member, else by
 // there. It repeats the request if certainly nothing was done, and also after a

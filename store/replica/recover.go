@@ -25,17 +25,17 @@ import (
 // state.
 func Recover(ctx context.Context, from, to Config) error {
 	if err := recoverGroup(ctx, from, to); err != nil {
-		return fmt.Errorf("recover group: %w", err)
+		return fmt.Errorf("recover Raft cluster: %w", err)
 	}
 	return nil
 }
 
 func recoverGroup(ctx context.Context, from, to Config) (err error) {
 	if to.ID == from.ID || to.Dir == from.Dir {
-		return fmt.Errorf("member %s in %s is the old one", to.ID, to.Dir)
+		return fmt.Errorf("the new member %s in %s must have a different ID and directory than the old one", to.ID, to.Dir)
 	}
 	if _, err = os.Stat(to.Dir); !errors.Is(err, os.ErrNotExist) {
-		return errors.Join(err, fmt.Errorf("%s is there already", to.Dir))
+		return errors.Join(err, fmt.Errorf("%s already exists", to.Dir))
 	}
 	part := to.Dir + ".part"
 	if err = os.RemoveAll(part); err != nil {
@@ -76,7 +76,7 @@ func remains(ctx context.Context, cfg Config) (_ Stores, closeAll func() error, 
 	if !errors.Is(err, ErrDamaged) || errors.Is(err, seal.ErrNoKey) {
 		return Stores{}, nil, err
 	}
-	cfg.Logger.WarnContext(ctx, "reading what is left of a damaged log; the last changes may be lost", "err", err)
+	cfg.Logger.WarnContext(ctx, "reading what is left of a damaged Raft log; the last changes may be lost", "err", err)
 	logs, snaps, err := raftlog.Salvage(logConfig(cfg, cfg.Dir))
 	return Stores{logs, logs, snaps}, func() error { return nil }, err
 }
@@ -117,7 +117,7 @@ func carryOver(ctx context.Context, from, to Config, old, fresh Stores) error {
 	if err := fresh.Stable.SetUint64([]byte(termKey), term); err != nil {
 		return err
 	}
-	from.Logger.WarnContext(ctx, "created a new group from the state of this member", "member", to.ID, "log", last, "state", reader.Snapshot().Index)
+	from.Logger.WarnContext(ctx, "created a new Raft cluster from the state of this member", "member", to.ID, "log", last, "state", reader.Snapshot().Index)
 	return nil
 }
 

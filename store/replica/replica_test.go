@@ -106,7 +106,7 @@ func TestMember_IsReadySoonAndKeepsItsState(t *testing.T) {
 			big := secret("3", "big")
 			big.Spec.Data = make([]byte, store.MaxCommand)
 			tx.Create(big)
-		}, errdefs.ErrInvalidArgument, "secret big cannot be stored: it takes 1572925 bytes, and 1571840 are the most"},
+		}, errdefs.ErrInvalidArgument, "secret big cannot be stored: it has 1572925 bytes, but the limit is 1571840"},
 	} {
 		tx := store.Begin(s)
 		tt.do(tx)

@@ -96,7 +96,7 @@ var (
 func (m *Member) session(ctx context.Context, lead func(context.Context) error) {
 	log := m.cfg.Logger
 	if err := m.begin(ctx); err != nil {
-		log.InfoContext(ctx, "lost leadership before it began", "err", err)
+		log.InfoContext(ctx, "lost leadership before it took effect", "err", err)
 		return
 	}
 	m.leading.Store(true)
@@ -105,11 +105,13 @@ func (m *Member) session(ctx context.Context, lead func(context.Context) error) 
 		return
 	}
 	m.setReady()
-	log.InfoContext(ctx, "began to lead")
+	log.InfoContext(ctx, "became the leader")
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	wg.Go(func() { m.watchGroup(ctx) })
-	defer func() { log.InfoContext(context.WithoutCancel(ctx), "ceased to lead", "cause", context.Cause(ctx)) }()
+	defer func() {
+		log.InfoContext(context.WithoutCancel(ctx), "stopped being the leader", "cause", context.Cause(ctx))
+	}()
 	backoff := pace.Backoff{First: time.Second, Max: 30 * time.Second}
 	for ctx.Err() == nil {
 		var err error
@@ -141,7 +143,7 @@ const (
 
 // ErrHangs is returned if an orderly shutdown is not possible, because Raft waits
 // for a disk or a connection. Acknowledged changes are on the disk nevertheless.
-var ErrHangs = errors.New("stop raft: it hangs")
+var ErrHangs = errors.New("stop raft: timed out")
 
 func (m *Member) stop(ctx context.Context, failed error) error {
 	m.mu.Lock()
@@ -176,12 +178,12 @@ func (m *Member) leave(ctx context.Context) {
 	m.drain()
 	if m.raft.State() == raft.Leader && !m.alone() {
 		if err := m.transfer(ctx, ""); err != nil {
-			m.cfg.Logger.WarnContext(ctx, "kept leadership to the end", "err", err)
+			m.cfg.Logger.WarnContext(ctx, "could not transfer leadership before shutting down", "err", err)
 		}
 	}
 	// With a snapshot, the next start has less to replay.
 	if err := m.save(); err != nil {
-		m.cfg.Logger.WarnContext(ctx, "wrote no snapshot at the end", "err", err)
+		m.cfg.Logger.WarnContext(ctx, "could not write a Raft snapshot before shutting down", "err", err)
 	}
 }
 

@@ -35,7 +35,7 @@ func (m *Member) keepShort() {
 			continue
 		}
 		if err := m.save(); err != nil {
-			m.cfg.Logger.Warn("took no snapshot", "err", err)
+			m.cfg.Logger.Warn("could not take a Raft snapshot", "err", err)
 		}
 	}
 }

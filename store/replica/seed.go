@@ -18,11 +18,11 @@ import (
 func Seed(cfg Config, state *store.Snapshot) error {
 	log, snaps, err := raftlog.Open(logConfig(cfg, cfg.Dir))
 	if err != nil {
-		return fmt.Errorf("seed group: %w", err)
+		return fmt.Errorf("seed Raft cluster: %w", err)
 	}
 	err = seed(cfg, Stores{log, log, snaps}, state)
 	if err = errors.Join(err, log.Close(), durable.SyncDir(filepath.Dir(cfg.Dir))); err != nil {
-		return fmt.Errorf("seed group: %w", err)
+		return fmt.Errorf("seed Raft cluster: %w", err)
 	}
 	return nil
 }

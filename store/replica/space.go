@@ -74,7 +74,7 @@ func (m *Member) full() error {
 			"the disk of manager %s is full: %d MiB are free, changes need %d MiB; free some space and try again", m.cfg.NodeID, s.Free>>20, s.low()>>20)
 	}
 	if (was == nil) != (m.space.err == nil) {
-		m.cfg.Logger.Warn("space on the disk changed", "full", m.space.err != nil, "free", s.Free)
+		m.cfg.Logger.Warn("the manager's disk became full or has free space again", "full", m.space.err != nil, "free", s.Free)
 	}
 	return m.space.err
 }

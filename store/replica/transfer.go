@@ -46,7 +46,7 @@ func (m *Member) Transfer(ctx context.Context, nodeID string) error {
 		return ErrNotLeader
 	}
 	if nodeID != "" && len(m.voters(nodeID)) == 0 {
-		return errkind.Errorf(errdefs.ErrNotFound, "no other manager that votes is on node %s", nodeID)
+		return errkind.Errorf(errdefs.ErrNotFound, "node %s is not another voting manager", nodeID)
 	}
 	return m.transfer(ctx, nodeID)
 }
@@ -128,7 +128,7 @@ func (p *peers) TimeoutNow(id raft.ServerID, to raft.ServerAddress, args *raft.T
 		err = p.Transport.TimeoutNow(id, to, args, &answer)
 	}()
 	if !within(done, timeoutNowLimit) {
-		return fmt.Errorf("no answer within %s", timeoutNowLimit)
+		return fmt.Errorf("no response within %s", timeoutNowLimit)
 	}
 	*resp = answer
 	return err
@@ -143,7 +143,7 @@ func (m *Member) begin(ctx context.Context) error {
 			return err
 		}
 		if time.Now().After(end) {
-			m.fail(fmt.Errorf("begin to lead: %w", err))
+			m.fail(fmt.Errorf("take over as leader: %w", err))
 			return err
 		}
 		if err := pace.Pause(ctx, beginPause); err != nil {

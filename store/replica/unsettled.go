@@ -25,7 +25,7 @@ const (
 	unsettledLook = time.Millisecond
 )
 
-var errUnsettled = errors.New("a change of the group is not committed yet")
+var errUnsettled = errors.New("a Raft membership change is not committed yet")
 
 // settled returns the first entries, as many as a member may have now. If it may
 // have none, settled waits for a while and then returns an error.

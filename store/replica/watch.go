@@ -42,7 +42,7 @@ func (m *Member) stalled(what string, done <-chan struct{}) {
 		defer m.addStalls(-1)
 	}
 	// This comes second, because the log may be on the same disk.
-	m.cfg.Logger.Warn("the disk does not respond; this manager waits for it", "write", what)
+	m.cfg.Logger.Warn("the disk does not respond; this manager is waiting for it", "write", what)
 	select {
 	case <-done:
 		m.cfg.Logger.Info("the disk responds again")
@@ -131,7 +131,7 @@ func (m *Member) watchGroup(ctx context.Context) {
 			s, stuck := m.lag.stuck(now, m.raft.CommitIndex(), servers, m.peers.get)
 			err := m.full()
 			if stuck {
-				err = fmt.Errorf("the manager on node %s gets no changes", s.Address)
+				err = fmt.Errorf("the manager on node %s is not receiving Raft log entries", s.Address)
 			}
 			if err == nil || now.Sub(m.lag.handed) < lagPause {
 				continue

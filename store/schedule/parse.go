@@ -19,7 +19,7 @@ func Parse(text, zone string) (Schedule, error) {
 	}
 	s, err := parse(strings.Fields(text))
 	if err != nil {
-		return Schedule{}, fmt.Errorf("%q is no schedule, such as \"0 3 * * *\": %w", text, err)
+		return Schedule{}, fmt.Errorf("%q is not a valid schedule such as \"0 3 * * *\": %w", text, err)
 	}
 	s.zone = loc
 	return s, nil
@@ -30,7 +30,7 @@ func Parse(text, zone string) (Schedule, error) {
 func Zone(name string) (*time.Location, error) {
 	loc, err := time.LoadLocation(name)
 	if err != nil || name == "Local" || name != "" && (name[0] < 'A' || name[0] > 'Z') {
-		return nil, fmt.Errorf("%q is no time zone, such as Europe/Berlin", name)
+		return nil, fmt.Errorf("%q is not a valid time zone such as Europe/Berlin", name)
 	}
 	return loc, nil
 }
@@ -42,11 +42,11 @@ func parse(words []string) (Schedule, error) {
 	}
 	switch {
 	case len(words) > 0 && strings.Contains(words[0], "TZ="):
-		return Schedule{}, errors.New("the time zone is a setting of its own")
+		return Schedule{}, errors.New("set the time zone separately, not with TZ= in the schedule")
 	case len(words) == 2 && words[0] == "@every":
 		d, err := time.ParseDuration(words[1])
 		if err != nil || d < time.Second || d > maxEvery || d%time.Second != 0 {
-			return Schedule{}, errors.New("@every takes whole seconds from 1s to 8760h")
+			return Schedule{}, errors.New("@every accepts whole seconds from 1s to 8760h")
 		}
 		return Schedule{every: d}, nil
 	case len(words) == 1 && short[words[0]] != "":
@@ -74,7 +74,7 @@ func parseFields(words []string) (s Schedule, err error) {
 	}
 	s.weekdays |= s.weekdays >> 7 // 7 is Sunday, too
 	if s.either = words[2] != "*" && words[4] != "*"; s.either && strings.Contains(words[2]+words[4], "*") {
-		return s, errors.New("with both a day and a day of the week, write a range instead of *: versions of cron differ on its meaning")
+		return s, errors.New("with both a day and a day of the week, write a range instead of *: cron implementations disagree on what * means there")
 	}
 	if s.nextOnClock(time.Unix(0, 0).UTC()).IsZero() {
 		return s, errors.New("no month has that day")
@@ -132,7 +132,7 @@ func (f field) value(text string) (int, error) {
 	}
 	n, err := strconv.ParseUint(text, 10, 8)
 	if err != nil || int(n) < f.low || int(n) > f.high {
-		return 0, fmt.Errorf("%q is not from %d to %d", text, f.low, f.high)
+		return 0, fmt.Errorf("%q is not between %d and %d", text, f.low, f.high)
 	}
 	return int(n), nil
 }

@@ -109,7 +109,7 @@ func volumeObstacle(snap *store.Snapshot, svc *object.Service) string {
 	}
 	for _, u := range volumes.UsesIn(snap, svc, 1) {
 		if !u.Mount.ReadOnly && !shared(svc, u) {
-			return fmt.Sprintf("volume %s allows one writer, and the command would write beside the running task: %s, or set the volume's option shared: true if the programs can share their files", u.Name, instead)
+			return fmt.Sprintf("volume %s allows one writer, and the command would write to it at the same time as the running task: %s, or set the volume's option shared: true if the programs can share their files", u.Name, instead)
 		}
 	}
 	return ""

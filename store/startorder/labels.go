@@ -54,7 +54,7 @@ func parseAfter(text string) (names []string, err error) {
 	case !strings.HasPrefix(text, "["):
 		names = strings.Split(text, ",")
 	case json.Unmarshal([]byte(text), &names) != nil:
-		return nil, invalid(labelspec.After, "%q is no JSON array of strings: %s", text, want)
+		return nil, invalid(labelspec.After, "%q is not a JSON array of strings: %s", text, want)
 	}
 	if len(names) > maxAfter {
 		return nil, invalid(labelspec.After, "it names %d services, and at most %d are allowed", len(names), maxAfter)
@@ -62,7 +62,7 @@ func parseAfter(text string) (names []string, err error) {
 	for i, name := range names {
 		names[i] = strings.TrimSpace(name)
 		if names[i] == "" || strings.ContainsFunc(names[i], notInNames) {
-			return nil, invalid(labelspec.After, "%q cannot be a service: %s", name, want)
+			return nil, invalid(labelspec.After, "%q is not a valid service name: %s", name, want)
 		}
 	}
 	return names, nil
@@ -80,10 +80,10 @@ func parsePreDeploy(spec *swarm.ServiceSpec) (command []string, timeout time.Dur
 	case text == "":
 		return nil, 0, nil
 	case object.IsJob(spec.Mode):
-		return nil, 0, invalid(labelspec.PreDeploy, "a job cannot have it: make the command a job of its own, and name that in %s", labelspec.After)
+		return nil, 0, invalid(labelspec.PreDeploy, "a job cannot have a pre-deploy command: make the command a separate job, and list that job in %s", labelspec.After)
 	}
 	if timeout, err = time.ParseDuration(cmp.Or(limit, defaultTimeout)); err != nil || timeout < time.Second {
-		return nil, 0, invalid(labelspec.PreDeployTimeout, "%q is no duration of a second or more, such as 90s or 2h", limit)
+		return nil, 0, invalid(labelspec.PreDeployTimeout, "%q is not a duration of a second or more, such as 90s or 2h", limit)
 	}
 	command, err = parseCommand(text)
 	return command, timeout, err

@@ -48,7 +48,7 @@ func planStart(snap *store.Snapshot, svc *object.Service, now time.Time) Step {
 	}
 	for t := range snap.TasksIn(svc.ID, store.SlotKey{Number: object.PreDeploySlot}) {
 		if !object.Over(t) && !lost(snap, t.NodeID) {
-			return announce(svc, swarm.UpdateStateUpdating, "an earlier pre-deploy command is stopping", now)
+			return announce(svc, swarm.UpdateStateUpdating, "the previous pre-deploy command is stopping", now)
 		}
 	}
 	_, known := dataNode(snap, svc)
@@ -69,14 +69,14 @@ func planEnd(snap *store.Snapshot, svc *object.Service, now time.Time) Step {
 	}
 	end := t.CreatedAt.Add(svc.Order.Timeout)
 	if !end.After(now) {
-		return fail(svc, fmt.Sprintf("it did not end within %v (%s), and was %s", svc.Order.Timeout, labelspec.PreDeployTimeout, t.Status.State), now)
+		return fail(svc, fmt.Sprintf("it did not finish within %v (%s); its task was %s", svc.Order.Timeout, labelspec.PreDeployTimeout, t.Status.State), now)
 	}
 	step := announce(svc, swarm.UpdateStateUpdating, msgRuns, now)
 	step.Next = end
 	return step
 }
 
-const msgRuns = "the pre-deploy command runs"
+const msgRuns = "the pre-deploy command is running"
 
 func failure(why string) string { return "the pre-deploy command failed: " + why }
 

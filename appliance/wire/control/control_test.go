@@ -45,7 +45,7 @@ func TestCall_AnswersAndRefuses(t *testing.T) {
 	if _, err := control.Call[ask, reply](ctx, manager, w.peer, "/fail", &ask{}); !errdefs.IsNotFound(err) || err.Error() != "node x not found" {
 		t.Errorf("refused call: got %v", err)
 	}
-	if _, err := control.Call[ask, reply](ctx, worker, w.peer, "/fail", &ask{}); !errdefs.IsNotFound(err) || err.Error() != "this manager has no POST /w/v1/fail" {
+	if _, err := control.Call[ask, reply](ctx, worker, w.peer, "/fail", &ask{}); !errdefs.IsNotFound(err) || err.Error() != "this manager does not support the request POST /w/v1/fail" {
 		t.Errorf("manager's route as a worker: got %v", err)
 	}
 	_, err := control.Call[ask, reply](ctx, worker, w.peer, "/lead", &ask{})

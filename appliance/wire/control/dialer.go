@@ -320,7 +320,7 @@ func (i *Identity) request(conn *http.ClientConn, l *link, to string, req *http.
 // address completes a request's URL.
 func address(req *http.Request, prefix string) error {
 	if prefix == "" {
-		return errors.New("the node's certificate is of no role")
+		return errors.New("the node's certificate has no role")
 	}
 	u := *req.URL
 	u.Scheme, u.Host, u.Path = "https", "swarm-manager", prefix+u.Path

@@ -106,7 +106,7 @@ func route(routes []Route) (map[Class]*http.ServeMux, []Row, error) {
 	var table []Row
 	for _, r := range routes {
 		if len(r.For) == 0 {
-			return nil, nil, fmt.Errorf("route %q is for no class", r.Pattern)
+			return nil, nil, fmt.Errorf("route %q has no caller class", r.Pattern)
 		}
 		method, path, ok := strings.Cut(r.Pattern, " ")
 		if !ok || method == "" || !strings.HasPrefix(path, "/") || r.Handler == nil {
@@ -119,7 +119,7 @@ func route(routes []Route) (map[Class]*http.ServeMux, []Row, error) {
 			}
 			row := Row{Class: c, Pattern: method + " " + c.prefix() + path}
 			if slices.Contains(table, row) {
-				return nil, nil, fmt.Errorf("route %q is there twice for class %s", r.Pattern, c)
+				return nil, nil, fmt.Errorf("route %q is registered twice for class %s", r.Pattern, c)
 			}
 			table = append(table, row)
 			mux.Handle(row.Pattern, r.Handler)

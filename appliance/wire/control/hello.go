@@ -49,15 +49,15 @@ func (i *Identity) check(h hello, n pki.Node) error {
 	case h.Protocol != Protocol:
 		return refuse("node %s speaks version %d of the control protocol, this manager speaks version %d", n.ID, h.Protocol, Protocol)
 	case h.Cluster != i.Cluster:
-		return refuse("node %s is of swarm %.64s, this manager is of swarm %s", n.ID, h.Cluster, i.Cluster)
+		return refuse("node %s belongs to swarm %.64s, but this manager belongs to swarm %s", n.ID, h.Cluster, i.Cluster)
 	case h.From != n.ID:
 		return refuse("node %.64s has the certificate of node %s", h.From, n.ID)
 	case h.To != "" && h.To != i.NodeID:
 		return refuse("this is manager %s, not %.64s", i.NodeID, h.To)
 	case h.Epoch < i.Epoch && n.Role == pki.Manager:
-		return errkind.Errorf(wire.ErrSuperseded, "the swarm was recovered with --force-new-cluster without node %s: run \"docker swarm leave --force\" on it and let it join again", h.From)
+		return errkind.Errorf(wire.ErrSuperseded, "the swarm was recovered with --force-new-cluster without node %s: run 'docker swarm leave --force' on it, then join it to the swarm again", h.From)
 	case h.Epoch > i.Epoch:
-		return refuse("the swarm was recovered with --force-new-cluster without manager %s: run \"docker swarm leave --force\" on it and let it join again", i.NodeID)
+		return refuse("the swarm was recovered with --force-new-cluster without manager %s: run 'docker swarm leave --force' on it, then join it to the swarm again", i.NodeID)
 	}
 	return nil
 }
@@ -75,7 +75,7 @@ func (i *Identity) Hello(header http.Header, to string) error {
 
 func parseHeader(s string) (hello, error) {
 	if s == "" {
-		return hello{}, errors.New("request has no hello")
+		return hello{}, errors.New("request has no hello header")
 	}
 	if len(s) > maxHello {
 		return hello{}, errors.New("hello is too long")

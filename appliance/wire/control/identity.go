@@ -80,7 +80,7 @@ func (i *Identity) verify(chain []*x509.Certificate, proto string) (pki.Node, er
 		return pki.Node{}, err
 	}
 	if n.Cluster != i.Cluster {
-		return pki.Node{}, fmt.Errorf("verify certificate: it is of swarm %s, not of %s", n.Cluster, i.Cluster)
+		return pki.Node{}, fmt.Errorf("verify certificate: it belongs to swarm %s, not to %s", n.Cluster, i.Cluster)
 	}
 	return n, nil
 }
@@ -93,9 +93,9 @@ func (i *Identity) verifyServer(chain []*x509.Certificate, proto, to string) err
 	case err != nil:
 		return err
 	case n.Role != pki.Manager:
-		return errors.New("verify certificate: it is a worker's, not a manager's")
+		return errors.New("verify certificate: it belongs to a worker, not to a manager")
 	case to != "" && n.ID != to:
-		return fmt.Errorf("verify certificate: it is of node %s, not of %s", n.ID, to)
+		return fmt.Errorf("verify certificate: it belongs to node %s, not to %s", n.ID, to)
 	}
 	return nil
 }
@@ -146,7 +146,7 @@ func joinTLS(token join.Token) *tls.Config {
 				return err
 			}
 			if n.Role != pki.Manager {
-				return errors.New("verify certificate: it is a worker's, not a manager's")
+				return errors.New("verify certificate: it belongs to a worker, not to a manager")
 			}
 			return nil
 		},

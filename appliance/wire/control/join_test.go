@@ -100,7 +100,7 @@ func TestJoin_TellsNothingToImpostors(t *testing.T) {
 		{"another CA that appends the genuine root", serving(evil.Manager(t, "m1", 1), evil.Root.Cert.Raw, root), "verify certificate"},
 		{"another CA that appends only the genuine root", serving(evil.Manager(t, "m1", 1), root), "verify certificate"},
 		{"no root in the chain", serving(genuine.Manager(t, "m1", 1)), "remote CA does not match fingerprint. Expected: "},
-		{"a worker's certificate", serving(genuine.Worker(t, "w1", 1), root), "it is a worker's"},
+		{"a worker's certificate", serving(genuine.Worker(t, "w1", 1), root), "it belongs to a worker"},
 		{"a certificate of a clock that is ahead", serving(genuine.Identity(t, "m1", pki.Manager, 1, -5*time.Hour, 24*time.Hour), root), "set it and try again"},
 		{"an expired certificate", serving(genuine.Identity(t, "m1", pki.Manager, 1, 3*time.Hour, time.Hour), root), "expired"},
 		{"TLS 1.2", old, "protocol version"},
@@ -229,7 +229,7 @@ func TestPort_LimitsStrangers(t *testing.T) {
 	}
 	w.book.set("w1", pki.Worker, 0)
 	_, err = control.Call[ask, reply](within(t, patience), dialer(t, w.Worker(t, "w1", 3)), w.peer, "/nothing", &ask{})
-	if err == nil || !strings.Contains(err.Error(), "this manager has no POST /w/v1/nothing") {
+	if err == nil || !strings.Contains(err.Error(), "this manager does not support the request POST /w/v1/nothing") {
 		t.Errorf("a node at the same address is not served: %v", err)
 	}
 	for _, c := range open {

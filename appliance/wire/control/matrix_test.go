@@ -45,14 +45,14 @@ func TestNew_RefusesRoutes(t *testing.T) {
 		routes []control.Route
 		err    string
 	}{
-		"no class":      {[]control.Route{{Pattern: "POST /x", Handler: h}}, "is for no class"},
+		"no class":      {[]control.Route{{Pattern: "POST /x", Handler: h}}, "has no caller class"},
 		"unknown class": {[]control.Route{{For: []control.Class{"king"}, Pattern: "POST /x", Handler: h}}, `unknown class "king"`},
 		"no method":     {[]control.Route{{For: members(), Pattern: "/x", Handler: h}}, "is not METHOD /path"},
 		"no handler":    {[]control.Route{{For: members(), Pattern: "POST /x"}}, "has no handler"},
 		"twice": {[]control.Route{
 			{For: members(), Pattern: "POST /x", Handler: h},
 			{For: []control.Class{control.Worker}, Pattern: "POST /x", Handler: h},
-		}, "is there twice for class worker"},
+		}, "is registered twice for class worker"},
 	} {
 		if _, err := control.New(control.Config{Routes: tt.routes}); err == nil || !strings.Contains(err.Error(), tt.err) {
 			t.Errorf("%s: got error %v, want %q", name, err, tt.err)

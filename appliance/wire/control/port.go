@@ -148,7 +148,7 @@ func (p *Port) welcome(ctx context.Context, l *link, queues map[Class]*queue) (*
 	node := pki.Node{}
 	conn := tls.Server(l, p.serverTLS(&node))
 	if err := conn.HandshakeContext(sctx); err != nil {
-		return nil, fmt.Errorf("shake hands: %w", err)
+		return nil, fmt.Errorf("TLS handshake: %w", err)
 	}
 	cs := conn.ConnectionState()
 	life := anonymousLife
@@ -207,7 +207,7 @@ func (p *Port) serverTLS(node *pki.Node) *tls.Config {
 				return err
 			}
 			if cs.NegotiatedProtocol == protoRaft && p.cfg.Authorize(*node, true) != Manager {
-				return fmt.Errorf("node %s may not speak raft", node.ID)
+				return fmt.Errorf("node %s is not allowed to open a Raft connection", node.ID)
 			}
 			return nil
 		},
@@ -254,7 +254,7 @@ func (p *Port) reauthorizeAll(ctx context.Context) {
 				lost = err != nil
 			}
 			if lost {
-				p.cfg.Logger.InfoContext(ctx, "cut off a connection", "node", l.node.ID, "remote", l.RemoteAddr().String())
+				p.cfg.Logger.InfoContext(ctx, "closed a connection that is no longer authorized", "node", l.node.ID, "remote", l.RemoteAddr().String())
 				_ = l.Close()
 			}
 		}

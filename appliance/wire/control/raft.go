@@ -101,7 +101,7 @@ func (l *layer) take(k *link) error {
 // welcomeRaft answers a member's hello and hands its connection to the layer.
 func (p *Port) welcomeRaft(ctx context.Context, k *link, conn *tls.Conn) error {
 	if p.authorize(k) != Manager {
-		return fmt.Errorf("node %s may not speak raft", k.node.ID)
+		return fmt.Errorf("node %s is not allowed to open a Raft connection", k.node.ID)
 	}
 	p.mu.Lock()
 	l := p.layer
@@ -111,7 +111,7 @@ func (p *Port) welcomeRaft(ctx context.Context, k *link, conn *tls.Conn) error {
 	}
 	err := p.cfg.Identity().answer(conn, k.node, func() error {
 		if l == nil || l.take(k) != nil {
-			return errkind.Errorf(errdefs.ErrUnavailable, "node %s runs no replica", p.cfg.Identity().NodeID)
+			return errkind.Errorf(errdefs.ErrUnavailable, "node %s is not running Raft", p.cfg.Identity().NodeID)
 		}
 		return nil
 	})
@@ -148,7 +148,7 @@ func (p *Port) dialRaft(ctx context.Context, l *layer, to string) (net.Conn, err
 		return nil, fmt.Errorf("dial raft of node %s: %w", to, err)
 	}
 	if p.classify(k) != Manager {
-		return fail(errkind.Errorf(errdefs.ErrPermissionDenied, "it is no manager"))
+		return fail(errkind.Errorf(errdefs.ErrPermissionDenied, "it is not a manager"))
 	}
 	if err := l.take(k); err != nil {
 		return fail(err)

@@ -169,7 +169,7 @@ func TestLayer_RefusesInWords(t *testing.T) {
 		t.Errorf("earlier epoch: got %v", err)
 	}
 	_ = m.layers[2].Close()
-	if err := dial("m3"); err == nil || !strings.Contains(err.Error(), "node m3 runs no replica") {
+	if err := dial("m3"); err == nil || !strings.Contains(err.Error(), "node m3 is not running Raft") {
 		t.Errorf("no replica: got %v", err)
 	}
 	_ = m.layers[0].Close()

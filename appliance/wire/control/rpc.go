@@ -44,9 +44,9 @@ const leaderHeader = "Skep-Leader-Address"
 
 func (e *NotLeader) Error() string {
 	if e.Leader.NodeID == "" {
-		return "no manager leads the swarm"
+		return "the swarm has no leader"
 	}
-	return "this manager does not lead the swarm; " + e.Leader.NodeID + " does"
+	return "this manager is not the leader; the leader is " + e.Leader.NodeID
 }
 
 // Unwrap makes it an error of kind unavailable: a retry may find the leader.
@@ -75,7 +75,7 @@ func Handle[Req, Resp any](f func(ctx context.Context, from pki.Node, req *Req) 
 		}
 		b, err := wire.Encode(resp)
 		if err != nil {
-			Refuse(w, fmt.Errorf("encode answer: %w", err))
+			Refuse(w, fmt.Errorf("encode response: %w", err))
 			return
 		}
 		_ = rc.SetWriteDeadline(time.Now().Add(sendTime))
@@ -115,13 +115,13 @@ func exchange(ctx context.Context, path string, req, resp any, do func(*http.Req
 	defer answer.Body.Close()
 	b, err = io.ReadAll(io.LimitReader(answer.Body, MaxBody+1))
 	if err != nil {
-		return fmt.Errorf("read answer: %w: %w", ErrUnanswered, err)
+		return fmt.Errorf("read response: %w: %w", ErrUnanswered, err)
 	}
 	if len(b) > MaxBody {
-		return fmt.Errorf("read answer: %w: it is too large", ErrUnanswered)
+		return fmt.Errorf("read response: %w: it is too large", ErrUnanswered)
 	}
 	if err := object.Decode(b, resp); err != nil {
-		return fmt.Errorf("decode answer: %w: %w", ErrUnanswered, err)
+		return fmt.Errorf("decode response: %w: %w", ErrUnanswered, err)
 	}
 	return nil
 }
@@ -145,7 +145,7 @@ const (
 )
 
 func noRoute(w http.ResponseWriter, r *http.Request) {
-	writeValue(w, statusRoute, &wire.Error{Kind: wire.NotFound, Text: "this manager has no " + r.Method + " " + r.URL.Path})
+	writeValue(w, statusRoute, &wire.Error{Kind: wire.NotFound, Text: "this manager does not support the request " + r.Method + " " + r.URL.Path})
 }
 
 func writeValue(w http.ResponseWriter, status int, v any) {
@@ -196,7 +196,7 @@ func refused(resp *http.Response) error {
 	defer resp.Body.Close()
 	b, err := io.ReadAll(io.LimitReader(resp.Body, maxErrorText))
 	if err != nil {
-		return fmt.Errorf("read refusal: %w: %w", ErrUnanswered, err)
+		return fmt.Errorf("read error response: %w: %w", ErrUnanswered, err)
 	}
 	if resp.StatusCode == http.StatusMisdirectedRequest {
 		return parseLeader(b, resp.Header.Values(leaderHeader)...)
@@ -221,7 +221,7 @@ func parseLeader(b []byte, others ...string) error {
 func parseError(b []byte) *wire.Error {
 	r := new(wire.Error)
 	if err := object.Decode(b, r); err != nil {
-		return &wire.Error{Kind: wire.Unavailable, Text: "refused, and the reason cannot be read: " + err.Error()}
+		return &wire.Error{Kind: wire.Unavailable, Text: "the request was refused, and the reason cannot be read: " + err.Error()}
 	}
 	return r
 }

@@ -79,7 +79,7 @@ func (c *Client) upgrade(ctx context.Context, node string, conn net.Conn) (*bufi
 		return nil, unreached(ctx, node, err)
 	}
 	if resp.StatusCode != http.StatusSwitchingProtocols {
-		return nil, errkind.Errorf(errdefs.ErrNotImplemented, "node %s runs a version of Skep without volumes of the swarm: update it", node)
+		return nil, errkind.Errorf(errdefs.ErrNotImplemented, "node %s runs a version of Skep that does not support swarm volumes; update Skep on that node", node)
 	}
 	return r, nil
 }

@@ -129,7 +129,7 @@ func (c *Client) Copy(ctx context.Context, r Round, progress Progress) (Result, 
 	// A node whose work hangs still answers pings.
 	alive := func(int) {}
 	if r.MaxIdle > 0 {
-		idle := time.AfterFunc(r.MaxIdle, func() { cancel(fmt.Errorf("the round made no progress for %v", r.MaxIdle.Round(time.Second))) })
+		idle := time.AfterFunc(r.MaxIdle, func() { cancel(fmt.Errorf("the sync made no progress for %v", r.MaxIdle.Round(time.Second))) })
 		defer idle.Stop()
 		var relayed atomic.Int64
 		alive = func(bytes int) {
@@ -168,7 +168,7 @@ func (c *Client) Copy(ctx context.Context, r Round, progress Progress) (Result, 
 		return err
 	})
 	if err = both.Wait(); err == nil && r.Mode != Live && r.Mode != Dry && arrived.Result.Taken == 0 {
-		err = errkind.Errorf(errdefs.ErrDataLoss, "the copy of volume %s is not whole", r.Name)
+		err = errkind.Errorf(errdefs.ErrDataLoss, "the copy of volume %s is not complete", r.Name)
 	}
 	if err != nil {
 		return Result{}, err

@@ -87,7 +87,7 @@ func TestClient_KeepsKindsAndTextsOfErrors(t *testing.T) {
 
 func TestClient_NamesANodeOfAnOlderVersion(t *testing.T) {
 	_, err := clientOf(t, http.NotFoundHandler(), new(atomic.Bool)).List(t.Context(), "n")
-	if !errdefs.IsNotImplemented(err) || !strings.Contains(err.Error(), "update it") {
+	if !errdefs.IsNotImplemented(err) || !strings.Contains(err.Error(), "update Skep on that node") {
 		t.Errorf("got %v", err)
 	}
 }

@@ -62,7 +62,7 @@ func newLink(conn net.Conn, r *bufio.Reader, patience time.Duration, message fun
 	go func() { // ends with the connection
 		defer close(l.stopped)
 		defer close(l.data)
-		late := time.AfterFunc(patience, func() { l.end(fmt.Errorf("nothing arrived for %v", patience)) })
+		late := time.AfterFunc(patience, func() { l.end(fmt.Errorf("no data was received for %v", patience)) })
 		defer late.Stop()
 		var err error
 		for ; err == nil; late.Reset(patience) {

@@ -139,6 +139,6 @@ func (c *Client) doAt(ctx context.Context, node string, req request, repo Reposi
 			break
 		}
 	}
-	k.end(errors.New("it has asked for too many keys, or for an invalid one")) // unless the call has ended
+	k.end(errors.New("the node has asked for too many repository keys, or for an invalid one")) // unless the call has ended
 	return k.wait(ctx)
 }

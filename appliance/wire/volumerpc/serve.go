@@ -156,7 +156,7 @@ func (h handler) transfer(ctx context.Context, l *link, req request) (r reply, e
 	case opBackup, opBackups, opUnpack, opLoad, opVerify:
 		return h.atRepository(ctx, l, req)
 	default:
-		err = errkind.Errorf(errdefs.ErrNotImplemented, "this node's version of Skep cannot %q a volume: update it", req.Op)
+		err = errkind.Errorf(errdefs.ErrNotImplemented, "this node's version of Skep does not support the volume operation %q; update Skep on this node", req.Op)
 	}
 	return r, err
 }

@@ -101,7 +101,7 @@ type reply struct {
 const kindEnding = "ending"
 
 // ErrUnconfirmed is the kind of a request that a home refuses until [Nodes.Confirm] has succeeded.
-var ErrUnconfirmed = errkind.Errorf(errdefs.ErrUnavailable, "the home is not confirmed")
+var ErrUnconfirmed = errkind.Errorf(errdefs.ErrUnavailable, "the volume's home node is not confirmed by the leader yet")
 
 // kinds are the kinds of errors that survive the transfer, so that the caller can test for them with errors.Is. An
 // error gets the first kind that it matches.

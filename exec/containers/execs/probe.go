@@ -34,7 +34,7 @@ func (ex *Executor) Probe(ctx context.Context, c Container, cmd []string, timeou
 			res.Output += ": " + output
 		}
 		if err := ex.Procs.Signal(c.Record().ID, pid, unix.SIGKILL); err != nil && !errors.Is(err, os.ErrProcessDone) {
-			ex.Logger.WarnContext(ctx, "killed no health check", "container", c.Record().ID[:12], "pid", pid, "err", err)
+			ex.Logger.WarnContext(ctx, "could not kill a health check", "container", c.Record().ID[:12], "pid", pid, "err", err)
 		}
 	case code != nil:
 		res.ExitCode = *code

@@ -31,7 +31,7 @@ func whyReadOnly(r *record.Container, name string) string {
 		}
 		why, longest = "mounted volume is marked read-only", target
 		if !p.Mount.ReadOnly {
-			why = "its mount is read-only, or a tmpfs of a container that does not run; then start it first"
+			why = "the path is in a read-only mount, or in a tmpfs of a stopped container; for a tmpfs, start the container first"
 		}
 	}
 	return why

@@ -19,7 +19,7 @@ func CopyTopMode(upper string, lower []string) error {
 	}
 	var st unix.Stat_t
 	if err := unix.Stat(lower[0], &st); err != nil {
-		return fmt.Errorf("look at image: %w", err)
+		return fmt.Errorf("inspect image: %w", err)
 	}
 	if err := os.Chown(upper, int(st.Uid), int(st.Gid)); err != nil {
 		return fmt.Errorf("create container: %w", err)

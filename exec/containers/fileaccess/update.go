@@ -59,7 +59,7 @@ func (f *Files) Update(ctx context.Context, g volumes.Grant, version string, pac
 			return err
 		}
 		if err = v.update(ctx, filepath.Join(staging, "next"), version, packed); err != nil {
-			return fmt.Errorf("bring volume %s to the version of its folder: %w", g.Name, err)
+			return fmt.Errorf("update volume %s to the deployed version of its directory: %w", g.Name, err)
 		}
 		return nil
 	})
@@ -71,7 +71,7 @@ func (f *Files) Update(ctx context.Context, g volumes.Grant, version string, pac
 func (v opened) update(ctx context.Context, staging, version string, packed []byte) error {
 	own, err := filetree.ManifestOf(packed, version)
 	if err != nil {
-		return fmt.Errorf("read the service's secrets: %w: deploy it again with skep stack deploy", err)
+		return fmt.Errorf("read the service's secrets: %w; deploy the service again with 'skep stack deploy'", err)
 	}
 	base, err := v.base(ctx)
 	if err != nil {

@@ -46,7 +46,7 @@ func (v opened) noteGiven(version string, since time.Time) error {
 		return nil // without attributes the volume counts as written, so deploys only report their edits
 	}
 	if err != nil {
-		return fmt.Errorf("note the version of volume %s: %w", v.name, err)
+		return fmt.Errorf("record the version of volume %s: %w", v.name, err)
 	}
 	return v.sync(unix.Fsync)
 }

@@ -54,7 +54,7 @@ func (f *Files) with(ctx context.Context, name string, writes bool, use func(ope
 	}
 	defer f.Volumes.Leave(visit)
 	if !f.Volumes.IsDirectory(name) {
-		return errkind.Errorf(errdefs.ErrInvalidArgument, "volume %s has mount options: mount it in a container, and use docker cp", name)
+		return errkind.Errorf(errdefs.ErrInvalidArgument, "volume %s has mount options, so its files cannot be accessed directly; mount it in a container and use 'docker cp'", name)
 	}
 	dir := f.Volumes.Path(name)
 	root, err := rootfs.Open(dir)
@@ -163,7 +163,7 @@ func (v opened) replaceContent(f *os.File, size int64, content io.Reader) error 
 		return err
 	}
 	if err = unix.Fallocate(int(f.Fd()), unix.FALLOC_FL_KEEP_SIZE, 0, size); err != nil && !errors.Is(err, unix.EOPNOTSUPP) {
-		return fmt.Errorf("make room for the file: %w", err)
+		return fmt.Errorf("allocate disk space for the file: %w", err)
 	}
 	if _, err = io.Copy(f, io.NewSectionReader(arrived, 0, size)); err != nil {
 		return err

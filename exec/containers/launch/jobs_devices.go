@@ -88,7 +88,7 @@ func disks(r *container.Resources) (map[string]specs.LinuxBlockIODevice, error) 
 	for p := range all {
 		dev, _, err := device(p)
 		if err != nil || dev.Type != "b" {
-			return nil, invalid("cannot limit the use of %s: it is not a block device of this node", p)
+			return nil, invalid("cannot limit I/O on %s: it is not a block device on this node", p)
 		}
 		all[p] = specs.LinuxBlockIODevice{Major: dev.Major, Minor: dev.Minor}
 	}

@@ -34,7 +34,7 @@ func (mt *Mounter) ShareMounts(r *record.Container, in *runspec.Input) (binds []
 		}
 		if !strings.Contains(m.Optional, "shared:") {
 			return nil, errkind.Errorf(errors.Join(errdefs.ErrInvalidArgument, taskerr.ErrUnfit),
-				"path %s is mounted on %s but it is not a shared mount: mount --make-shared %[2]s", p.Mount.Source, m.Mountpoint)
+				"path %s is mounted on %s but it is not a shared mount; run 'mount --make-shared %[2]s'", p.Mount.Source, m.Mountpoint)
 		}
 		b := reexec.Bind{PID: os.Getpid(), Source: filepath.Clean(p.Mount.Source), At: mt.Dirs.StagingPath(r.ID, strconv.Itoa(i))}
 		in.Paths.Mounts[i].Source = b.At
@@ -97,5 +97,5 @@ func mountOf(path string) (*mountinfo.Info, error) {
 			return m, nil
 		}
 	}
-	return nil, invalidMount("bind source path %s is on no mount of the node", path)
+	return nil, invalidMount("bind source path %s is not on any of the node's mounts", path)
 }

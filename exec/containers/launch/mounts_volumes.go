@@ -42,7 +42,7 @@ func (mt *Mounter) PrepareVolumes(ctx context.Context, r *record.Container, root
 		}
 		// A file system in memory starts empty.
 		if p.Subpath != "" && m != nil && m.Shared {
-			return done, invalidMount("volume %s is in memory and has no subpath %s: mount all of it", p.Volume, p.Subpath)
+			return done, invalidMount("volume %s is an in-memory volume and has no subpath %s; mount the whole volume", p.Volume, p.Subpath)
 		}
 		if p.Fill && (m == nil || !m.Shared) {
 			root.CopyUp = append(root.CopyUp, mt.copyUp(r, p, m == nil))
@@ -79,7 +79,7 @@ func (mt *Mounter) volumesFrom(from []string) (list []record.Mount, err error) {
 		readOnly := false
 		for o := range strings.SplitSeq(mode, ",") {
 			if !slices.Contains([]string{"", "ro", "rw", "z", "Z"}, o) {
-				return nil, invalidMount("invalid mode: %s: --volumes-from takes ro or rw", mode)
+				return nil, invalidMount("invalid mode: %s: --volumes-from accepts only ro or rw", mode)
 			}
 			readOnly = readOnly || o == "ro"
 		}

@@ -54,7 +54,7 @@ func (nc *Connector) AddNetwork(c record.Live, r *record.Container, name string,
 	case len(has) > 0 && running:
 		return errkind.Errorf(errdefs.ErrPermissionDenied, "endpoint with name %s already exists in network %s", r.Name, name)
 	case name == network.NetworkBridge && len(s.Links) > 0:
-		return invalid("links on the default bridge are given when the container is created")
+		return invalid("links on the default bridge can be specified only when the container is created")
 	}
 	r.Connect(name, s, has)
 	if err := nc.checkNetworks(r); err != nil {

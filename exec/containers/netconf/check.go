@@ -73,7 +73,7 @@ func (c chosenNetwork) check() error {
 	case c.isDefaultBridge():
 		lacks = []string{"--ip", "--ip6", "--network-alias"}
 	case c.local.Driver == "ipvlan" && len(c.settings.MacAddress) > 0:
-		return invalid("--mac-address: containers on the ipvlan network %s have the address of its parent", c.local.Name)
+		return invalid("--mac-address: containers on the ipvlan network %s share the MAC address of its parent interface", c.local.Name)
 	}
 	if err := checkSettings(c.local.Name, c.settings, lacks...); err != nil {
 		return err
@@ -94,7 +94,7 @@ func checkSettings(name string, s *network.EndpointSettings, lacks ...string) er
 	}
 	for _, flag := range lacks {
 		if requested[flag] {
-			return errkind.Errorf(errdefs.ErrNotImplemented, "%s is not supported on network %s: it is on a bridge network that you create", flag, name)
+			return errkind.Errorf(errdefs.ErrNotImplemented, "%s is not supported on network %s: use a user-defined bridge network", flag, name)
 		}
 	}
 	return nil
@@ -104,7 +104,7 @@ func checkSettings(name string, s *network.EndpointSettings, lacks ...string) er
 func checkValues(n *network.Network, s *network.EndpointSettings) error {
 	ipam := cmp.Or(s.IPAMConfig, &network.EndpointIPAMConfig{})
 	if ipam.IPv4Address.Unmap().Is6() || ipam.IPv6Address.Unmap().Is4() {
-		return errors.New("--ip takes an IPv4 address, and --ip6 an IPv6 address")
+		return errors.New("--ip requires an IPv4 address, and --ip6 an IPv6 address")
 	}
 	for _, a := range wantedAddresses(s) {
 		if !slices.ContainsFunc(n.IPAM.Config, func(c network.IPAMConfig) bool { return c.Subnet.Contains(a) }) {
@@ -134,7 +134,7 @@ func (nc *Connector) Warnings(r *record.Container) (warnings []string) {
 	for ref := range r.Endpoints() {
 		s := r.EndpointSettings(ref)
 		if len(s.MacAddress) > 0 && nc.findLocal(ref) == nil {
-			warnings = append(warnings, fmt.Sprintf("The hardware address %s was not used on network %s: containers have one by their IP address.", s.MacAddress, ref))
+			warnings = append(warnings, fmt.Sprintf("The MAC address %s was ignored on network %s: a container's MAC address there is derived from its IP address.", s.MacAddress, ref))
 		}
 		if err := endpoint.Options(s.DriverOpts).CheckKeys(); err != nil {
 			warnings = append(warnings, fmt.Sprintf("On network %s, %v.", ref, err))

@@ -137,7 +137,7 @@ func withPort(ports []endpoint.Port, port endpoint.Port) []endpoint.Port {
 func publishedPort(p mobynet.Port, b mobynet.PortBinding) (endpoint.Port, error) {
 	host, err := mobynet.ParsePortRange(cmp.Or(b.HostPort, "0"))
 	if err != nil {
-		return endpoint.Port{}, invalid("invalid host port %q: it is a number or a range, such as 8000-8010", b.HostPort)
+		return endpoint.Port{}, invalid("invalid host port %q: expected a number or a range, such as 8000-8010", b.HostPort)
 	}
 	port := endpoint.Port{Protocol: p.Proto(), Host: host.Start(), Container: p.Num()}
 	if host.End() > host.Start() {

@@ -28,7 +28,7 @@ func interfacesOf(at endpoint.Attachment) interfaceNames {
 // claim takes the name that a user chose, if any.
 func (taken interfaceNames) claim(name string) error {
 	if name != "" && taken[name] {
-		return errkind.Errorf(errdefs.ErrConflict, "the container has an interface %s already", name)
+		return errkind.Errorf(errdefs.ErrConflict, "the container already has an interface %s", name)
 	}
 	taken[name] = true
 	return nil

@@ -67,7 +67,7 @@ func vacate(from, to string) error {
 		}
 		for pid := range strings.FieldsSeq(string(list)) {
 			if pid == "0" {
-				return errors.New("there are processes of another pid namespace")
+				return errors.New("the cgroup has processes from another PID namespace")
 			}
 			err := os.WriteFile(filepath.Join(to, "cgroup.procs"), []byte(pid), 0)
 			if err != nil && !errors.Is(err, unix.ESRCH) { // it ended
@@ -75,5 +75,5 @@ func vacate(from, to string) error {
 			}
 		}
 	}
-	return errors.New("processes there fork faster than they can be moved")
+	return errors.New("processes in the cgroup fork faster than they can be moved")
 }

@@ -99,7 +99,7 @@ func (t *Table) Kill(ctx context.Context, id string) error {
 			}
 		}
 		if time.Now().After(end) {
-			return fmt.Errorf("killed, and not ended in %v: %s", KillGrace, Describe(pids))
+			return fmt.Errorf("processes did not exit within %v after SIGKILL: %s", KillGrace, Describe(pids))
 		}
 		select {
 		case <-tick.C:

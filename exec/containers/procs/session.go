@@ -35,5 +35,5 @@ func (t *Table) KillSession(id string, leader int) error {
 		}
 		<-time.After(killPoll)
 	}
-	return fmt.Errorf("the processes of session %d have not ended", leader)
+	return fmt.Errorf("the processes of session %d have not exited", leader)
 }

@@ -31,7 +31,7 @@ type ShimStarter struct {
 func (ss *ShimStarter) moveShim(pid int) {
 	for _, x := range ss.Cgroups {
 		if err := x.Add(pid); err != nil {
-			ss.Logger.Warn("a container will end with the node's service", "err", err)
+			ss.Logger.Warn("a container will be killed when Skep's system service stops", "err", err)
 		}
 	}
 }

@@ -23,7 +23,7 @@ func (st *Store) Warnings() []string {
 	}
 	var list []string
 	for _, d := range entries {
-		list = append(list, fmt.Sprintf("container %.12s is lost: its record cannot be read. Its files are kept in %s; delete that directory when nobody needs them",
+		list = append(list, fmt.Sprintf("container %.12s is lost: its record cannot be read. Its files are kept in %s; delete that directory when you no longer need them",
 			d.Name(), filepath.Join(st.damagedDir(), d.Name())))
 	}
 	return list
@@ -51,7 +51,7 @@ func (d *Damaged) WrongKey(whole int) error {
 		return nil
 	}
 	for _, err := range d.Why {
-		return fmt.Errorf("no container's record opens with this node's key: %w", err)
+		return fmt.Errorf("cannot decrypt any container record with this node's key: %w", err)
 	}
 	return nil
 }

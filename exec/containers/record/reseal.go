@@ -15,11 +15,11 @@ func (st *Store) Reseal() error {
 	entries, err := os.ReadDir(st.Dirs.Data)
 	st.saving.Unlock()
 	if err != nil {
-		return fmt.Errorf("reseal containers: %w", err)
+		return fmt.Errorf("re-encrypt container records: %w", err)
 	}
 	for _, d := range entries {
 		if err := st.resealOne(d.Name()); err != nil {
-			return fmt.Errorf("reseal container %s: %w", d.Name(), err)
+			return fmt.Errorf("re-encrypt the record of container %s: %w", d.Name(), err)
 		}
 	}
 	return nil

@@ -95,7 +95,7 @@ type Sealer interface {
 func (st *Store) Load(id string) (r Container, err error) {
 	err = st.read(id, recordFile, &r)
 	if err == nil && r.ID != id {
-		err = fmt.Errorf("read container %s: it is %q", id, r.ID)
+		err = fmt.Errorf("read container %s: its record has the ID %q", id, r.ID)
 	}
 	return r, err
 }

@@ -44,7 +44,7 @@ func Merge(db *os.File, log io.ReaderAt) error {
 	// Reserve the space first. A disk that fills up halfway would leave a mix of old and new pages.
 	size := c.pages * c.pageSize
 	if err = unix.Fallocate(int(db.Fd()), unix.FALLOC_FL_KEEP_SIZE, 0, size); err != nil && !errors.Is(err, unix.EOPNOTSUPP) {
-		return fmt.Errorf("make room in the database: %w", err)
+		return fmt.Errorf("allocate disk space for the database: %w", err)
 	}
 	page := make([]byte, c.pageSize)
 	for number, offset := range c.offsets {

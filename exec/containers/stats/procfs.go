@@ -29,11 +29,11 @@ func machineMemory() uint64 {
 func systemUsage() (uint64, error) {
 	fs, err := procfs.NewDefaultFS()
 	if err != nil {
-		return 0, fmt.Errorf("measure machine: %w", err)
+		return 0, fmt.Errorf("read machine statistics: %w", err)
 	}
 	stat, err := fs.Stat()
 	if err != nil {
-		return 0, fmt.Errorf("measure machine: %w", err)
+		return 0, fmt.Errorf("read machine statistics: %w", err)
 	}
 	c := stat.CPUTotal
 	seconds := c.User + c.Nice + c.System + c.Idle + c.Iowait + c.IRQ + c.SoftIRQ

@@ -40,10 +40,10 @@ func DecodeManifest(b []byte) (ocispec.Manifest, error) {
 		return m, InvalidDocument("manifest: schema version 1 is not supported: convert the image, for example with skopeo copy --format v2s2")
 	}
 	if IsIndex(m.MediaType) || m.MediaType != "" && m.Config.Digest == "" {
-		return m, InvalidDocument("manifest: media type %q is not an image's", m.MediaType)
+		return m, InvalidDocument("manifest: media type %q is not an image type", m.MediaType)
 	}
 	if len(m.Layers) > MaxLayers {
-		return m, InvalidDocument("manifest: %d layers, no more than %d are possible", len(m.Layers), MaxLayers)
+		return m, InvalidDocument("manifest: %d layers exceed the limit of %d", len(m.Layers), MaxLayers)
 	}
 	for _, d := range append([]ocispec.Descriptor{m.Config}, m.Layers...) {
 		if err := checkDescriptor(d); err != nil {
@@ -85,7 +85,7 @@ func DecodeConfig(b []byte, layers int) (dockerspec.DockerOCIImage, error) {
 		return c, InvalidDocument("config: %v", err)
 	}
 	if len(c.RootFS.DiffIDs) != layers {
-		return c, InvalidDocument("config names %d layers, manifest %d", len(c.RootFS.DiffIDs), layers)
+		return c, InvalidDocument("the image config lists %d layers, but the manifest lists %d", len(c.RootFS.DiffIDs), layers)
 	}
 	for _, d := range c.RootFS.DiffIDs {
 		if err := content.Check(d); err != nil {

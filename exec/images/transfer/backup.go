@@ -114,7 +114,7 @@ func (e *exporter) platforms(body []byte, depth int) error {
 		found = true
 	}
 	if !found {
-		return errors.New("no node has a manifest of its index")
+		return errors.New("no node has any of the manifests in the image's index")
 	}
 	return nil
 }

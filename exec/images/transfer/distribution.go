@@ -54,7 +54,7 @@ func (s *Service) remote(ctx context.Context, named reference.Named, auth *apire
 // askUnlessSilent is [Service.ask], but gives up on a registry that has not begun to respond after silence. The time
 // that the name server takes does not count.
 func (s *Service) askUnlessSilent(ctx context.Context, named reference.Named, auth *apiregistry.AuthConfig, silence time.Duration) (apiregistry.DistributionInspect, error) {
-	late := errkind.Errorf(errdefs.ErrUnavailable, "registry %s does not answer", reference.Domain(named))
+	late := errkind.Errorf(errdefs.ErrUnavailable, "registry %s does not respond", reference.Domain(named))
 	ctx, cancel := context.WithTimeoutCause(ctx, lookupTimeout, late)
 	defer cancel()
 	ctx, giveUp := context.WithCancelCause(ctx)

@@ -136,7 +136,7 @@ func (l *loader) present(ctx context.Context, body []byte) (catalog.IndexEntry, 
 			return m, nil
 		}
 	}
-	return catalog.IndexEntry{}, catalog.InvalidDocument("the archive has none of the manifests of its index")
+	return catalog.IndexEntry{}, catalog.InvalidDocument("the archive has none of the manifests that its index lists")
 }
 
 // manifestsOf returns the manifests of an index, and of the indexes in it that the archive has.

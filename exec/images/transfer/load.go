@@ -97,7 +97,7 @@ func decodeDockerManifest(b []byte) ([]dockerEntry, error) {
 	}
 	for _, e := range entries {
 		if len(e.Layers) > catalog.MaxLayers {
-			return nil, catalog.InvalidDocument("manifest.json: %d layers, no more than %d are possible", len(e.Layers), catalog.MaxLayers)
+			return nil, catalog.InvalidDocument("manifest.json: %d layers exceed the limit of %d", len(e.Layers), catalog.MaxLayers)
 		}
 	}
 	return entries, nil
@@ -286,7 +286,7 @@ func nameKey(name string) (string, error) {
 		return "", nil
 	}
 	if reference.FamiliarName(named) == digest.SHA256.String() {
-		return "", catalog.InvalidDocument("name %q of an image is no tag", name)
+		return "", catalog.InvalidDocument("image name %q is not a valid tag", name)
 	}
 	return catalog.TagKey(named, catalog.TagOf(named)), nil
 }

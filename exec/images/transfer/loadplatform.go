@@ -42,7 +42,7 @@ func (l *loader) requested(ctx context.Context, list []catalog.IndexEntry) (cata
 	case len(found) == 0:
 		return catalog.IndexEntry{}, errOtherPlatform
 	case len(found) > 1 && len(l.bundle.only) > 1:
-		return catalog.IndexEntry{}, errkind.Errorf(errdefs.ErrNotImplemented, "a node keeps one platform of an image: load it with one --platform")
+		return catalog.IndexEntry{}, errkind.Errorf(errdefs.ErrNotImplemented, "a node stores only one platform of an image; specify a single --platform")
 	}
 	return found[0], nil
 }

@@ -97,7 +97,7 @@ func (p *peers) bytes(ctx context.Context, desc ocispec.Descriptor) ([]byte, err
 		return nil, catalog.InvalidDocument("blob %s is larger than %d bytes", desc.Digest, catalog.MaxDocument)
 	}
 	if got := digest.FromBytes(body); got != desc.Digest {
-		return nil, errkind.Errorf(content.ErrMismatch, "blob %s: its content is %s", desc.Digest, got)
+		return nil, errkind.Errorf(content.ErrMismatch, "blob %s: its content has the digest %s", desc.Digest, got)
 	}
 	return body, nil
 }

@@ -193,7 +193,7 @@ func (p *puller) each(ctx context.Context, d digest.Digest, f func(origin) error
 		nodes, peer := o.(*peers)
 		err := f(o)
 		for err != nil && ctx.Err() == nil && peer && nodes.excludeNodes(d, err) {
-			p.s.log.WarnContext(ctx, "refused blob of other node", "blob", d, "err", err)
+			p.s.log.WarnContext(ctx, "rejected a blob from another node", "blob", d, "err", err)
 			err = f(o)
 		}
 		isFull := errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EDQUOT) // no other origin mends that
@@ -318,7 +318,7 @@ func (p *puller) config(ctx context.Context, m ocispec.Manifest) (dockerspec.Doc
 	}
 	if !p.explicit && is32Bit(c.Architecture) {
 		return c, errkind.Errorf(errdefs.ErrNotImplemented,
-			"image %s is for %s, and containers of this node cannot make 32-bit system calls; --platform %s pulls it all the same",
+			"image %s is for %s, but containers on this node cannot make 32-bit system calls; to pull it anyway, use --platform %s",
 			reference.FamiliarString(p.named), platforms.Format(c.Platform), platforms.Format(c.Platform))
 	}
 	return c, nil

@@ -128,8 +128,8 @@ func (s *Service) resolveMade(ctx context.Context, named reference.Named, auth *
 		return imagetag.Resolution{DistributionInspect: remote}
 	}
 	made = uncheckedIf(made, err)
-	made.Warning = fmt.Sprintf("image %[1]s means the one that was built, loaded or tagged in the swarm, but its registry has another: "+
-		"push it, or take the registry's with docker pull %[1]s", reference.FamiliarString(named))
+	made.Warning = fmt.Sprintf("image %[1]s refers to the image that was built, loaded or tagged in the swarm, but its registry has a different image with that tag: "+
+		"push the swarm's image, or run 'docker pull %[1]s' to use the registry's", reference.FamiliarString(named))
 	return made
 }
 

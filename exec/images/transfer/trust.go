@@ -125,7 +125,7 @@ func (s *Service) decide(ctx context.Context, ref string, id digest.Digest, auth
 		}
 	}
 	if err := s.keepEvidence(id, img.Evidence); err != nil {
-		s.log.WarnContext(ctx, "could not keep signatures", "image", ref, "err", err)
+		s.log.WarnContext(ctx, "could not save image signatures", "image", ref, "err", err)
 	}
 	return d
 }

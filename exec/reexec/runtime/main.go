@@ -12,7 +12,7 @@ import (
 func main() {
 	code, taken := reexec.Main()
 	if !taken {
-		fmt.Fprintln(os.Stderr, "this is a part of skep and runs nothing by itself")
+		fmt.Fprintln(os.Stderr, "this is an internal helper of Skep and cannot be run directly")
 		code = 2
 	}
 	os.Exit(code)

@@ -27,7 +27,7 @@ const TempMark = "-tmp-"
 var ErrShort = errors.New("the file is too short")
 
 // ErrFull reports a target that has no room for a file, on its disk or in its quota.
-var ErrFull = errors.New("the target is full")
+var ErrFull = errors.New("the backup target is full")
 
 // File is an entry of a listing.
 type File struct {
@@ -54,7 +54,7 @@ type Backend interface {
 // Open returns the repository name below a target. It creates nothing, and the first call connects.
 func Open(ctx context.Context, target backupspec.Target, name string) (Backend, error) {
 	if !fs.ValidPath(name) {
-		return nil, fmt.Errorf("%q is not the name of a repository", name)
+		return nil, fmt.Errorf("%q is not a valid repository name", name)
 	}
 	inner, err := within(ctx, patience, func(context.Context) (Backend, error) {
 		switch target.Kind {
@@ -98,7 +98,7 @@ func within[T any](ctx context.Context, limit time.Duration, call func(context.C
 	if ctx.Err() != nil {
 		return zero, context.Cause(ctx)
 	}
-	silence := &outage{cause: fmt.Errorf("the target did not answer within %s", limit.Round(time.Second))}
+	silence := &outage{cause: fmt.Errorf("the backup target did not respond within %s", limit.Round(time.Second))}
 	ctx, cancel := context.WithTimeoutCause(ctx, limit, silence)
 	defer cancel()
 	var result T
@@ -175,5 +175,5 @@ func describe(verb, path string, err error) error {
 	if err == nil {
 		return nil
 	}
-	return fmt.Errorf("%s %s on the target: %w", verb, path, err)
+	return fmt.Errorf("%s %s on the backup target: %w", verb, path, err)
 }

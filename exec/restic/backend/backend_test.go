@@ -32,7 +32,7 @@ func TestTimed_GivesUpOnATargetThatHangs(t *testing.T) {
 		h := hanging{release: make(chan struct{})}
 		defer close(h.release)
 		err := timed{h}.Save(t.Context(), "config", nil)
-		if err == nil || err.Error() != "write config on the target: the target did not answer within 30s" {
+		if err == nil || err.Error() != "write config on the backup target: the backup target did not respond within 30s" {
 			t.Error(err)
 		}
 	})
@@ -69,7 +69,7 @@ func TestS3_TrustsTheGivenAuthorityRetriesAndLearnsTheRegion(t *testing.T) {
 	if err != nil || requests.Load() != 3 {
 		t.Errorf("got %v after %d requests", err, requests.Load())
 	}
-	if _, err = b.List(t.Context(), "keys"); err == nil || !strings.Contains(err.Error(), "not a listing of S3") {
+	if _, err = b.List(t.Context(), "keys"); err == nil || !strings.Contains(err.Error(), "not an S3 object listing") {
 		t.Errorf("from a server of another kind: %v", err)
 	}
 }

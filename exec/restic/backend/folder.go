@@ -20,7 +20,7 @@ type folder struct{ root *os.Root }
 func openFolder(dir, name string) (Backend, error) {
 	root, err := os.OpenRoot(dir)
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("the folder %s does not exist on this node: mount or create it", dir)
+		return nil, fmt.Errorf("the directory %s does not exist on this node: mount or create it", dir)
 	}
 	if err != nil {
 		return nil, err

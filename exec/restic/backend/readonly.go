@@ -6,7 +6,7 @@ import (
 )
 
 // ErrReadOnly reports a write to a target that was opened only for reading.
-var ErrReadOnly = errors.New("it is open only for reading, as in a rehearsal")
+var ErrReadOnly = errors.New("the backup target was opened read-only, for example for a restore test")
 
 // readOnly wraps a backend, and refuses all writes before anything is sent. A swarm that was restored for practice (a
 // rehearsal) uses it, so that it cannot change the real swarm's backups.

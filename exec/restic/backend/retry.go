@@ -25,7 +25,7 @@ const (
 )
 
 // ErrAway matches the errors of a temporary outage, after which the target may work again by itself.
-var ErrAway = errors.New("the target is away")
+var ErrAway = errors.New("the backup target is temporarily unavailable")
 
 // outage is an error for which a call is repeated.
 type outage struct {

@@ -59,7 +59,7 @@ func (b bucket) Load(ctx context.Context, name string, offset, length int64) ([]
 		wholeFile := header.Get("Content-Range") == "" && info.Size != length
 		switch {
 		case wholeFile && offset > 0:
-			return errors.New("the server ignores ranges")
+			return errors.New("the server does not support range requests")
 		case info.Size >= 0 && info.Size < length:
 			return ErrShort
 		}

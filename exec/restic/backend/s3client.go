@@ -74,7 +74,7 @@ func (c *s3Client) useRegion(region string) error {
 	return nil
 }
 
-var errNoListing = errors.New("the answer is not a listing of S3")
+var errNoListing = errors.New("the response is not an S3 object listing")
 
 // checked corrects two habits of the library. It takes any page of XML or HTML for an empty listing,
 // which would make a repository look empty. And it insists on the header Last-Modified, which a
@@ -130,7 +130,7 @@ func (c *s3Client) explain(err error) error {
 	}
 	if request, ok := errors.AsType[*url.Error](err); ok {
 		if _, untrusted := errors.AsType[*tls.CertificateVerificationError](err); untrusted {
-			return fmt.Errorf("%w; for an authority of your own, set SKEP_CA_CERT", request.Err)
+			return fmt.Errorf("%w; to trust your own CA, set SKEP_CA_CERT", request.Err)
 		}
 		return &outage{cause: request.Err}
 	}
@@ -142,7 +142,7 @@ func (c *s3Client) explain(err error) error {
 
 func (c *s3Client) refusal(answer minio.ErrorResponse) error {
 	status := answer.StatusCode
-	err := fmt.Errorf("the server answers %d %.60q", status, cmp.Or(answer.Code, http.StatusText(status)))
+	err := fmt.Errorf("the server responded with %d %.60q", status, cmp.Or(answer.Code, http.StatusText(status)))
 	if answer.Message != "" {
 		err = fmt.Errorf("%w, %.200q", err, answer.Message)
 	}
@@ -158,11 +158,11 @@ func (c *s3Client) refusal(answer minio.ErrorResponse) error {
 	case answer.Code == minio.NoSuchBucket:
 		return fmt.Errorf("the bucket %s does not exist: create it", c.target.Bucket)
 	case answer.Code == "ExpiredToken":
-		return fmt.Errorf("%w: the target needs a new AWS_SESSION_TOKEN", err)
+		return fmt.Errorf("%w: the backup target needs a new AWS_SESSION_TOKEN", err)
 	case status == http.StatusRequestedRangeNotSatisfiable:
 		return ErrShort
 	case status >= http.StatusMultipleChoices && status < http.StatusBadRequest:
-		return fmt.Errorf("%w: write the host of the bucket's region in RESTIC_REPOSITORY", err)
+		return fmt.Errorf("%w: use the endpoint of the bucket's region in RESTIC_REPOSITORY", err)
 	case status == http.StatusForbidden:
 		return fmt.Errorf("%w: check the access key, its permissions and the region", err)
 	case overloaded, status >= http.StatusInternalServerError && !lasting:

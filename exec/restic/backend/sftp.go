@@ -38,7 +38,7 @@ func dialSFTP(ctx context.Context, host string, config *ssh.ClientConfig) (*serv
 	defer cancel()
 	conn, err := new(net.Dialer).DialContext(ctx, "tcp", host)
 	if err != nil {
-		return nil, &outage{cause: fmt.Errorf("reach the target: %w", err)}
+		return nil, &outage{cause: fmt.Errorf("connect to the backup target: %w", err)}
 	}
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
 	client, err := logIn(conn, host, config)

@@ -36,13 +36,13 @@ func NewCodec(key *Key, config []byte) (*Codec, error) {
 	c := &Codec{Key: key}
 	plain, ok := key.Open(config)
 	if !ok || json.Unmarshal(plain, &c.Config) != nil {
-		return nil, Damaged("the file config is not authentic")
+		return nil, Damaged("the repository's config file failed its integrity check")
 	}
 	if c.Config.Version != 1 && c.Config.Version != 2 {
-		return nil, fmt.Errorf("the repository has version %d, and Skep reads 1 and 2", c.Config.Version)
+		return nil, fmt.Errorf("the repository has version %d, but Skep supports only versions 1 and 2", c.Config.Version)
 	}
 	if c.Config.Polynomial.Deg() != 53 {
-		return nil, Damaged("the file config has no valid polynomial")
+		return nil, Damaged("the repository's config file has no valid chunker polynomial")
 	}
 	var err error
 	if c.encoder, err = newEncoder(nil, 2); err != nil {
@@ -74,7 +74,7 @@ func (c *Codec) Encode(document any) ([]byte, error) {
 func (c *Codec) Decode(name string, file []byte, document any) error {
 	plain, ok := c.Open(file)
 	if !ok || len(plain) == 0 {
-		return Damaged("%s is not authentic", name)
+		return Damaged("%s failed its integrity check", name)
 	}
 	var err error
 	if plain[0] == compressedDocument {
@@ -102,7 +102,7 @@ func (c *Codec) OpenBlob(blob Blob, sealed []byte) ([]byte, error) {
 	return plain, nil
 }
 
-func (b Blob) damaged() error { return Damaged("the %s blob %s has changed", b.Type, b.ID.Short()) }
+func (b Blob) damaged() error { return Damaged("the %s blob %s is corrupt", b.Type, b.ID.Short()) }
 
 // StreamBlob is OpenBlob for a blob of any size, such as the list of a huge directory. Such a blob
 // is decompressed twice, so that it is verified before it is used.

@@ -36,7 +36,7 @@ func (id ID) MarshalText() ([]byte, error) { return hex.AppendEncode(nil, id[:])
 // UnmarshalText implements [encoding.TextUnmarshaler].
 func (id *ID) UnmarshalText(text []byte) error {
 	if len(text) != hex.EncodedLen(len(id)) {
-		return errors.New("an ID has 64 digits")
+		return errors.New("an ID must have 64 hexadecimal digits")
 	}
 	_, err := hex.Decode(id[:], text)
 	return err

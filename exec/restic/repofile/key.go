@@ -18,7 +18,7 @@ import (
 const Overhead = aes.BlockSize + poly1305.TagSize
 
 // ErrWrongPassword reports a password that opens no key.
-var ErrWrongPassword = errors.New("wrong password: RESTIC_PASSWORD opens no key of the repository")
+var ErrWrongPassword = errors.New("wrong password: RESTIC_PASSWORD does not match any key of the repository")
 
 // Key encrypts with AES-256 in counter mode, and authenticates with Poly1305-AES.
 type Key struct {
@@ -29,7 +29,7 @@ type Key struct {
 // newKey takes 64 bytes: the key for encryption, then k and r of the tag.
 func newKey(material []byte) (*Key, error) {
 	if len(material) != 64 {
-		return nil, Damaged("a key has %d bytes", len(material))
+		return nil, Damaged("invalid key length of %d bytes", len(material))
 	}
 	encrypt, err := aes.NewCipher(material[:32])
 	if err != nil {

@@ -56,7 +56,7 @@ func (s *Supervisor) adopt(ctx context.Context) {
 		}
 		switch {
 		case err != nil:
-			s.cfg.Logger.WarnContext(ctx, "ended an earlier proxy", "err", err)
+			s.cfg.Logger.WarnContext(ctx, "stopped an older proxy process", "err", err)
 			in.kill()
 		case hello.Retiring || s.current.Load() != nil: // the node ended between a start and a retirement
 			s.retire(ctx, in, shortLinger)
@@ -174,7 +174,7 @@ func (s *Supervisor) bury(ctx context.Context, why error) {
 	if errors.Is(why, errHangs) {
 		cause = why.Error()
 	}
-	s.cfg.Logger.WarnContext(ctx, "lost the proxy", "cause", cause)
+	s.cfg.Logger.WarnContext(ctx, "lost the connection to the proxy process", "cause", cause)
 	s.health.crashed(time.Now(), cause)
 }
 

@@ -49,7 +49,7 @@ func (f Fault) String() string {
 	case FaultCertificate:
 		return fmt.Sprintf("the proxy can't use the certificate %s: %s", f.Certificate, f.Cause)
 	case FaultCrashes:
-		return "the proxy has ended repeatedly: " + f.Cause
+		return "the proxy has exited repeatedly: " + f.Cause
 	default:
 		return "the proxy can't be started: " + f.Cause
 	}

@@ -26,8 +26,8 @@ const (
 )
 
 var (
-	errEnded = errors.New("the proxy has ended")
-	errHangs = errors.New("the proxy does not answer")
+	errEnded = errors.New("the proxy has exited")
+	errHangs = errors.New("the proxy does not respond")
 )
 
 // instance is the node's side of one proxy process.
@@ -187,7 +187,7 @@ func (in *instance) kill() (cause string) {
 	case err := <-in.exit:
 		return fmt.Sprint(err)
 	case <-time.After(exitTime):
-		return "it can't be killed"
+		return "the proxy process can't be killed"
 	}
 }
 

@@ -93,7 +93,7 @@ func (s *Supervisor) spawn(in *instance, control *os.File) error {
 		return err
 	}
 	if err = s.cfg.Confine(cmd.Process.Pid); err != nil {
-		s.cfg.Logger.Warn("the proxy has no memory limit, and will end with the node's service", "err", err)
+		s.cfg.Logger.Warn("the proxy has no memory limit, and will be killed when Skep's system service stops", "err", err)
 	}
 	go func() { in.exit <- cmd.Wait() }() // ends with the proxy, which may outlive this process
 	return nil

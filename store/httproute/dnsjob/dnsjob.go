@@ -50,10 +50,10 @@ type Provider struct {
 func New(s store.Proposer, zone string, options map[string]string, credentials string) (*Provider, error) {
 	container := &swarm.ContainerSpec{Image: options[OptionImage]}
 	if container.Image == "" {
-		return nil, errors.New("image: give the image that has the command")
+		return nil, errors.New("image: specify the image that contains the command")
 	}
 	if text := options[OptionCommand]; text != "" && json.Unmarshal([]byte(text), &container.Args) != nil {
-		return nil, errors.New("command: want a list of arguments, in JSON")
+		return nil, errors.New("command: expected a JSON array of arguments")
 	}
 	constraint := options[OptionConstraint]
 	if constraint == "" {
@@ -105,7 +105,7 @@ func (p *Provider) run(ctx context.Context, args ...string) error {
 			sameZone := svc.Spec.Labels[labelspec.DNSZone] == job.Spec.Labels[labelspec.DNSZone]
 			return svc.ID != job.ID && sameZone && errors.Is(cause, errFailed)
 		}
-		err = fmt.Errorf("%w (see docker service logs %s)", err, job.Spec.Name)
+		err = fmt.Errorf("%w (see 'docker service logs %s')", err, job.Spec.Name)
 	}
 	ctx, cancel = context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second)
 	defer cancel()
@@ -165,7 +165,7 @@ func outcome(s *store.Snapshot, job string) (ended bool, err error) {
 			return true, fmt.Errorf("%w: %s", errFailed, state)
 		}
 	}
-	return false, fmt.Errorf("the command has not ended in time: %s", state)
+	return false, fmt.Errorf("the command did not finish in time: %s", state)
 }
 
 // Sweep removes the jobs that are older than keep, with their secrets.
