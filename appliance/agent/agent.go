@@ -1,19 +1,17 @@
-// Package agent runs the tasks that the managers assign to this node. It holds a session
-// with the leading manager (package wire).
+// Package agent runs the tasks that the managers assign to this node. It keeps a session with the leader (package
+// wire).
 //
 // Each task has a worker, which calls [step] until nothing is left to do. A stop
 // interrupts the current step, and the result of an interrupted step is ignored. The agent
 // runs tasks through [Executor] and [Controller], and so does not depend on containers.
 //
-// The assignments and the tasks' statuses are kept in one sealed file, which is replaced
-// atomically. A node that starts while no manager answers runs its tasks from that file,
-// and continues with the containers of the last process. The networks of the tasks are in
-// a second file.
+// The assignments and the tasks' statuses are kept in one encrypted file, which is replaced atomically. A node that
+// starts while no manager is reachable runs its tasks from that file, and adopts the containers of its previous
+// process. The networks of the tasks are in a second file.
 //
-// A task's status only moves forward. A task never runs twice at once. The agent stores a
-// set of assignments before it acknowledges it or starts anything from it; if the disk is
-// full, it removes the outdated file instead. It does not
-// replace tasks that ended: the managers do.
+// A task's status only moves forward. A task never runs twice at once. The agent stores a set of assignments before it
+// acknowledges it or starts anything from it; if the disk is full, it removes the outdated file instead. It does not
+// replace tasks that have exited: the managers do.
 package agent
 
 import (

@@ -1,4 +1,4 @@
-// Package imagehost is a node's part in the swarm's images. An image that was built or loaded on one node is in no
+// Package imagehost shares images between the nodes of a swarm. An image that was built or loaded on one node is in no
 // registry, so the nodes must get it from each other. The package transfers such images, keeps the leader's index of
 // which node has which, and removes unused images.
 //
@@ -17,9 +17,9 @@
 // have connections of their own: four stalled transfers would fill the window of the session's connection and block
 // heartbeats.
 //
-// If a tag exists both on a worker and in a registry that answers, the registry wins. Otherwise an intruder on one
-// worker could have their image run on managers. Only a tag that was made on a manager takes precedence over the
-// registry; see package imagetag.
+// If a tag exists both on a worker and in a reachable registry, the registry wins. Otherwise an intruder on one worker
+// could have their image run on managers. Only a tag that was made on a manager takes precedence over the registry; see
+// package imagetag.
 //
 // # The index
 //
@@ -35,12 +35,12 @@
 //
 // The files copies*.go keep the image of each service on two of the nodes that could run it. The leader compares the
 // services with the index, and asks a node to fetch what is missing, with the request that prepares the standby of a
-// volume. It stores nothing. Other holders still serve the image but do not count: a drained node may be about to go.
-// The image of the next rollback is kept in the same way, for as long as a node has it.
+// volume. It stores nothing. Other holders still serve the image but do not count: a drained node may be about to
+// leave. The image of the next rollback is kept in the same way, for as long as a node has it.
 //
 // # Removing unused images
 //
-// The files gc*.go offer images to package room, which decides when they go. The node knows where an image came from
-// and which containers have it, and the leader knows which services and releases name it, and who else has it. Nothing
-// is removed without an answer from the leader.
+// The files gc*.go offer unused images to package room, which decides when to delete them. The node knows where an
+// image came from and which containers use it. The leader knows which services and releases refer to it, and which
+// other nodes have it. Nothing is removed without a reply from the leader.
 package imagehost

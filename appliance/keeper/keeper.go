@@ -1,17 +1,17 @@
-// Package keeper is the process that stands in for a node's process while that is away:
-// ended, crashed, stopped, being upgraded or locked.
+// Package keeper implements the keeper process. Containers keep running while the node's main process is stopped,
+// crashed, being upgraded or locked, and they still need DNS and their volume leases. The keeper is a small separate
+// process that provides these in the meantime.
 //
-// It answers the containers' name queries, from the last names that the node knew, and tells
-// other nodes that the containers run (net/presence). It thaws containers that the node has left
-// frozen in the middle of a snapshot. It also renews the leases of volumes and promises for their
-// standbys (net/lease), whether the node's process is there or not. Those are its only keys.
-// In both roles it reports a disk that has failed.
+// It responds to the containers' DNS queries from the last names that the node knew, and tells other nodes that the
+// containers are still running (net/presence). It unfreezes containers that the node left frozen in the middle of a
+// snapshot. It also renews the leases of the node's volumes, and grants leases for the volumes whose standby is on this
+// node (net/lease), whether or not the main process is running. The lease keys are the only keys that it holds. As a
+// home node and as a standby, it reports a failed disk.
 //
-// A node has a keeper only during a lease, or while containers run that have a name server or run in a swarm.
-// The node starts it from its own binary ([Link]) and gives it a copy of every name server's
-// sockets. So the sockets never close, and queries wait in them until one of the two reads. The
-// names are in a file of the run directory, which is in memory. The next process fetches the
-// sockets, starts a keeper of its own version, and then ends the earlier one.
+// A node has a keeper only during a lease, or while containers run that have a name server or run in a swarm. The node
+// starts it from its own binary ([Link]) and gives it a copy of every name server's sockets. So the sockets never
+// close, and queries wait in them until one of the two reads. The names are in a file of the run directory, which is in
+// memory. The next process fetches the sockets, starts a keeper of its own version, and then stops the previous one.
 package keeper
 
 import (

@@ -1,6 +1,6 @@
-// Package pool runs the pool, in which the nodes of a swarm are one Docker host. Package poolapi
-// has its handlers. This package gives them the scheduler to place containers, and has the
-// leader's loop that replaces the containers of failed nodes.
+// Package pool lets a client use all nodes of a swarm as if they were one Docker host, called the pool. Package poolapi
+// has the HTTP handlers. This package uses the scheduler to choose a node for each container, and has the leader's loop
+// that replaces the containers of failed nodes.
 package pool
 
 import (

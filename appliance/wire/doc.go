@@ -1,4 +1,4 @@
-// Package wire defines the messages between a node's agent and the leading manager.
+// Package wire defines the messages between a node's agent and the leader.
 //
 // A session is one connection. Either side may send a [Message] at any time. A message
 // is one CBOR value in a frame: its length as four bytes in big-endian order, then the
@@ -16,7 +16,7 @@
 //   - Impossible values are removed from a message ([Message.Prune]); messages that the
 //     receiver does not expect are ignored.
 //
-// A session begins with these messages, and goes on with changes:
+// A session begins with these messages, and continues with changes:
 //
 //	agent                                 manager
 //	Hello ─────────────────────────────►

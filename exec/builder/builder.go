@@ -1,14 +1,14 @@
-// Package builder makes images: of a Dockerfile, of a container, and of a tar.
+// Package builder creates images: from a Dockerfile (docker build), from a container (docker commit), and from a tar
+// archive (docker import).
 //
-// A Dockerfile is read by BuildKit's parser. The stages that the target needs are built in
-// order, one instruction at a time. RUN is a container of this node; COPY, ADD and WORKDIR
-// write to an overlay without one. Only the result becomes an image of the store.
+// A Dockerfile is read by BuildKit's parser. The stages that the target needs are built in order, one instruction at a
+// time. RUN runs in a container on this node; COPY, ADD and WORKDIR write to an overlay without one. Only the result
+// becomes an image of the store.
 //
-// Each step adds a line to the image's history, which has all that the step depends on: the
-// instruction, its variables, and the digest of its files. That line and the image before it
-// are the key of the cache. The cache also has the step's time, so a build that changes
-// nothing makes the same image, and services that use it are not updated. The values of secrets
-// are not in that line.
+// Each step adds a line to the image's history, which records everything that the step depends on: the instruction, its
+// variables, and the digest of its files. That line and the image before it are the key of the cache. The cache also
+// has the step's time, so a build that changes nothing makes the same image, and services that use it are not updated.
+// The values of secrets are not in that line.
 package builder
 
 import (

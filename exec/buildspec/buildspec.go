@@ -1,4 +1,4 @@
-// Package buildspec has the requests that make images, which the API passes to exec/builder.
+// Package buildspec defines the requests to build, commit and import images, which the API passes to exec/builder.
 package buildspec
 
 import (

@@ -3,7 +3,8 @@
 //
 // If the path has files, or Docker is installed, it is mounted as it is. Otherwise the node's own socket and its
 // directory of volumes replace Docker's, because they have the same form. Nothing else in Docker's data directory has a
-// counterpart. Such a mount is refused, because the tool would get an empty folder, find nothing, and report no error.
+// counterpart. Such a mount is refused, because the tool would get an empty directory, find nothing, and report no
+// error.
 package dockerpath
 
 import (

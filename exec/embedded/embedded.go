@@ -1,10 +1,9 @@
-// Package embedded has the runtime program (exec/reexec/runtime) that the node's binary
-// contains.
+// Package embedded holds the small runtime binary (exec/reexec/runtime) that is embedded in the Skep binary. Containers
+// start faster from it than from the full binary.
 //
-// `make build` builds the program first, packs it into this directory, and builds the node's
-// binary with the tag "embedded". Without that tag the binary contains no program, and so never
-// an outdated one: the node then runs containers from a copy of its own binary, which has the
-// same entry points.
+// `make build` builds the runtime binary first, packs it into this directory, and builds Skep with the tag "embedded".
+// Without that tag nothing is embedded, so the runtime can never be outdated: the node then runs containers from a copy
+// of its own binary, which has the same entry points.
 package embedded
 
 import (

@@ -1,7 +1,7 @@
 // Package filetree is the format in which the files of a Compose project reach the nodes.
 //
 // Compose bind-mounts a project's files from the user's machine, but a swarm's tasks run elsewhere. A deploy therefore
-// packs each mounted file or folder as a tree: a gzipped tar whose first entry is called [Top]. The tree is cut into
+// packs each mounted file or directory as a tree: a gzipped tar whose first entry is called [Top]. The tree is cut into
 // parts, and each part is a secret of the service. So it is replicated, encrypted and backed up with the swarm's state,
 // and a rollback brings back the tree that the earlier spec names.
 package filetree

@@ -1,5 +1,6 @@
-// Package fstab reads the mounts that a machine is set up for. A directory whose disk or share is not mounted looks like
-// any other, and only this file tells that data would go to the wrong disk.
+// Package fstab reads /etc/fstab to find mounts that should exist. A mount point whose disk or network share is not
+// mounted looks like any other directory, and only this file reveals that data written there would go to the wrong
+// disk.
 package fstab
 
 import (

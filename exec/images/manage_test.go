@@ -349,7 +349,7 @@ func TestDistribution_DoesNotWaitForASilentRegistry(t *testing.T) {
 			})
 			began := time.Now()
 			_, _, err := n.Resolve(t, "registry.test/app:1")
-			if took := time.Since(began); !errdefs.IsUnavailable(err) || !strings.Contains(err.Error(), "registry registry.test does not answer") || took != want {
+			if took := time.Since(began); !errdefs.IsUnavailable(err) || !strings.Contains(err.Error(), "registry registry.test does not respond") || took != want {
 				t.Errorf("began to answer: %v: %v after %s, want %s", said, err, took, want)
 			}
 		}

@@ -5,16 +5,16 @@
 // a time, and is immutable afterwards. The store has only complete layers that are verified
 // and synced. The package does not fetch layers, and does not mount them.
 //
-// A tar is untrusted. It is unpacked in a thread whose root is the layer's directory, so no
-// path in it can leave that; absolute names and links start there. Refused with [ErrRefused],
-// which names the entry, are: too large layers (see [Limits]), names and hard links that lead out
-// of the layer, and files that would be made through a relative link that does so.
+// A tar is untrusted. It is unpacked in a thread whose root is the layer's directory, so no path in it can leave that;
+// absolute names and links start there. Unpacking fails with [ErrRefused], which names the entry, if a layer is too
+// large (see [Limits]), if a name or hard link points outside the layer, or if a file would be created through a
+// relative link that does so.
 //
 // Device nodes are made. They give no access: a container's cgroup decides which devices it may
 // open, and the node opens only regular files of an image.
 //
-// Whiteouts become those of overlayfs. A path that a layer both deletes and has replaces the
-// one below. A layer that occurs twice in an image counts where it is topmost.
+// Whiteouts are converted to the form that overlayfs uses. If a layer both deletes a path and contains it, it replaces
+// the path in the layers below. If a layer occurs twice in an image, only its topmost position counts.
 package layers
 
 import (

@@ -1,6 +1,5 @@
-// Package logconfig reads a container's log driver and its options. Managers check services
-// with it, and nodes their containers, so both refuse the same. It opens no file and no
-// connection.
+// Package logconfig reads a container's log driver and its options. Managers use it to validate services and nodes use
+// it to validate containers, so both reject the same options. It opens no file and no connection.
 package logconfig
 
 import (

@@ -1,4 +1,4 @@
-// Package logline has the lines of a container's log, and the queries that select them.
+// Package logline defines the types for a line of a container's log and for the queries that select lines.
 package logline
 
 import (

@@ -5,13 +5,13 @@
 // that stores them. Plain HTTP is used only for registries on this machine, or where the node
 // file allows it.
 //
-// Mirrors are tried before the registry itself, with their own credentials: a user's never go
-// to a mirror. One that fails is not used for the rest of the pull. A mirror has 3 s to accept
-// a connection and 15 s to begin its answer, and an equal share of the time if that is short.
+// Mirrors are tried before the registry itself, with their own credentials: a user's never go to a mirror. One that
+// fails is not used for the rest of the pull. A mirror has 3 s to accept a connection and 15 s to start its response,
+// and an equal share of the time if that is short.
 //
-// Temporary errors are retried, and an outage is waited out for 10 s. A busy registry can choose
-// when (Retry-After), three times and 30 s at most. A blob whose transfer breaks off is continued
-// with a range request.
+// Temporary errors are retried, and an outage is waited out for 10 s. A busy registry can choose the delay
+// (Retry-After), up to three times and for at most 30 s. A blob whose transfer is interrupted is resumed with a range
+// request.
 package registry
 
 import (

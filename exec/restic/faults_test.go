@@ -182,7 +182,7 @@ func TestFullDisk_IsNamedOnEitherSide(t *testing.T) {
 	dir := dirWith(t, noise(1, 2<<20))
 	for _, text := range []string{restictest.Folder(small), restictest.SFTP(t, small)} {
 		_, err := open(t, text).Backup(t.Context(), dir, Options{})
-		wantError(t, err, "on the target: no space left")
+		wantError(t, err, "on the backup target: no space left")
 	}
 	full := open(t, restictest.Folder(small))
 	kept := dirWith(t, []byte("rows"))

@@ -1,8 +1,9 @@
-// Package room decides what a node deletes when a disk fills up, and keeps builds, pulls and copies from taking the
-// space that tasks need.
+// Package room manages a node's disk space. It decides what the node deletes when a disk fills up, and keeps builds,
+// pulls and volume copies from using the space that tasks need.
 //
-// Each part of the node offers what it can do without as a [Spare]. One pure function, [Next], chooses among all of
-// them, and the [Owner] carries that out. What a part does not offer is never deleted.
+// Each subsystem offers the data that it can do without, such as build cache or old logs, as a [Spare]. One pure
+// function, [Next], chooses which of them to delete, and the [Owner] deletes it. Data that no subsystem offers is never
+// deleted.
 package room
 
 import (

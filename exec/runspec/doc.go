@@ -3,8 +3,7 @@
 // It is pure: it reads no file and makes no system call. [Machine] describes the node, and
 // [Paths] has the files and devices that were prepared for the container.
 //
-// Defaults (capabilities, seccomp profile, masked paths, mounts) are Docker's, but for
-// these: only system calls of the native architecture are allowed, and not socketcall, so
-// that AF_VSOCK and AF_ALG are really closed. [Check] rejects by name what a request asks
-// for and this node does not support.
+// Defaults (capabilities, seccomp profile, masked paths, mounts) are Docker's, with these exceptions: only system calls
+// of the native architecture are allowed, and not socketcall, so that AF_VSOCK and AF_ALG are really closed. [Check]
+// rejects the options that this node does not support, and names them in the error.
 package runspec

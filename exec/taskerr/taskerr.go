@@ -1,4 +1,4 @@
-// Package taskerr has the errors by which a runtime tells the swarm how a container failed.
+// Package taskerr defines the errors that a task's controller returns to tell the agent how a container failed.
 package taskerr
 
 import (

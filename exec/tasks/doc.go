@@ -10,9 +10,8 @@
 // listens on all TCP and UDP ports that it publishes, after ten seconds at the latest. From then on
 // it gets connections.
 //
-// The part in serving*.go finds out whether a container serves its ports, without a program in its
-// image.
+// The files serving*.go detect whether a container is serving its ports, without running anything inside the container.
 //
-// The kernel's tables say at which addresses it listens. Only ports that speak HTTP are also
-// connected to: other programs count a connection that says nothing as an error, or end after one.
+// The kernel's socket tables show the addresses on which the container listens. Only HTTP ports are also probed with a
+// connection, because other servers log a connection that sends nothing as an error, or exit after one.
 package tasks

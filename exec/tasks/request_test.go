@@ -175,7 +175,7 @@ func TestRequest_RefusesWhatTheNodeCannotDo(t *testing.T) {
 		{"broken template", func(s *swarm.ContainerSpec) { s.Hostname = "{{" }, `expanding hostname "{{"`},
 		{"endless template", func(s *swarm.ContainerSpec) { s.Hostname = `{{printf "%2000000d" 1}}` }, "template output exceeds"},
 		{"foreign secret", func(s *swarm.ContainerSpec) { s.Secrets[0].SecretID = "s9" }, "secret key: not assigned to this node"},
-		{"secret of nobody", func(s *swarm.ContainerSpec) { s.Secrets[0].File.UID = "alice" }, `owner "alice": want a number`},
+		{"secret of nobody", func(s *swarm.ContainerSpec) { s.Secrets[0].File.UID = "alice" }, `owner "alice" must be a numeric ID`},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {

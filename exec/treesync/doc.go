@@ -1,6 +1,6 @@
 // Package treesync copies the directory tree of a volume: to another node (Send, Receive), or into a mirror, which is a
-// directory on the same node that shows the volume at one instant (Snapshot). Each update of a copy is called a round,
-// and transfers only the changes. DESIGN.md has the protocol and the invariants.
+// directory on the same node that holds a point-in-time snapshot of the volume (Snapshot). Each sync of a copy, called
+// a round in the code, transfers only the changes. DESIGN.md has the protocol and the invariants.
 //
 // A copy in dir has its bookkeeping in StateDir(dir), on the same file system: a note that marks the copy as complete, a
 // manifest by which unchanged files are skipped, and a journal of pending changes. Rename or delete the two directories

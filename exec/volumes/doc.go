@@ -1,6 +1,5 @@
-// Package volumes keeps the node's local volumes. Each has a directory with its data and a
-// file with its labels and options. They have the driver "local", or "skep" if the
-// node is the home of a volume of the swarm.
+// Package volumes keeps the node's local volumes. Each has a directory with its data and a file with its labels and
+// options. They have the driver "local", or "skep" if the node is the home node of a swarm volume.
 //
 // It does not remove a volume that a container uses. It never deletes files of something that
 // is mounted in the directory, nor files that somebody put there outside of a volume's data.
@@ -13,7 +12,7 @@
 // creator copies the mount of a container that has it, and starts with such a volume come one
 // after the other. As in Docker, its files are gone after the last container.
 //
-// The metadata of a home have the volume's ID and epoch, and say whether it is closed. Copies,
-// unpacked backups and mirrors are in .swarm/ID. Whoever mounts a volume begins a [Visit] first,
-// under the same lock as every change of role, so a closed home is never mounted.
+// On a home node, a volume's metadata has its ID and epoch, and says whether it is closed, which means that it may not
+// be mounted. Copies, unpacked backups and mirrors are in .swarm/ID. Code that mounts a volume starts a [Visit] first,
+// under the same lock as every change of role, so a closed volume is never mounted.
 package volumes

@@ -1,11 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package balance spreads connections to a service's address over its backends.
+// Package balance load balances the connections to a service's address across its backends.
 //
-// A [Balancer] works in one network namespace. [Balancer.Set] takes all services
-// and configures the kernel, which does the balancing: connections go on while this
-// process is not running. A connection keeps its backend until that backend is
-// removed. Its source address does not change.
+// A [Balancer] works in one network namespace. [Balancer.Set] takes all services and configures the kernel, which does
+// the balancing: connections keep working while this process is not running. A connection keeps its backend until that
+// backend is removed. Its source address does not change.
 //
 // The kernel balances either by IPVS or by the address translation of nftables
 // ([Mode]). The results are the same, except:

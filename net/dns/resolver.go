@@ -1,12 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package dns is the containers' name server.
+// Package dns is the embedded DNS server that resolves service and container names for containers.
 //
-// Each container sends its queries to [Address], in its own network namespace. A
-// [Resolver] has sockets there. It answers from a [State], which has the names on the
-// container's networks, and forwards all other queries to other name servers. nftables
-// rules (table [Table]) lead port 53 to the sockets' port. They outlive this process,
-// and the next one opens the same port again.
+// Each container sends its queries to [Address], in its own network namespace. A [Resolver] has sockets there. It
+// answers from a [State], which has the names on the container's networks, and forwards all other queries to other name
+// servers. nftables rules (table [Table]) redirect port 53 to the sockets' port. They outlive this process, and the
+// next one opens the same port again.
 //
 // The package decides nothing: every answer is what the State says at that moment.
 // Answers of other name servers are not cached.
@@ -37,11 +36,10 @@
 //
 // # Restart
 //
-// Another process can serve the same sockets while this one is away: see [Resolver.Servers]
-// and [Resolver.Adopt]. Without one, queries are lost and connections end. A client repeats
-// its query after its own timeout: 2.5 to 5 s in C libraries, 1 s for a connection. If
-// another program in the container has taken the sockets' port meanwhile, a new port
-// is chosen and the rules follow.
+// Another process can serve the same sockets while this one is not running: see [Resolver.Servers] and
+// [Resolver.Adopt]. Without one, queries are lost and connections end. A client repeats its query after its own
+// timeout: 2.5 to 5 s in C libraries, 1 s for a connection. If another program in the container has taken the sockets'
+// port meanwhile, a new port is chosen and the rules follow.
 //
 // If the kernel cannot rewrite ports, the sockets use port 53 themselves, which is
 // logged. Then the container cannot use that port, and gets refusals during a restart.

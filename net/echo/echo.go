@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package echo pings other hosts (ICMP echo). Their kernels answer, unless a firewall
-// drops the packets.
+// Package echo pings other hosts (ICMP echo). Their kernels reply, unless a firewall drops the packets.
 package echo
 
 import (

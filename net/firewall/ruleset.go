@@ -2,10 +2,10 @@
 
 // Package firewall predicts what the machine's firewall does with a new connection.
 //
-// A machine cannot send itself a packet that arrives at its public card from a stranger. So [Read]
-// fetches the rules that other programs have in nftables, which include those of ufw, firewalld and
-// iptables-nft, and [Ruleset.Judge] runs them on a packet that exists only in memory. At a condition
-// that it does not know, it follows both branches, and is unsure if they end differently.
+// A machine cannot send itself a packet that arrives at its public network interface from an external address. So
+// [Read] fetches the rules that other programs have in nftables, which include those of ufw, firewalld and
+// iptables-nft, and [Ruleset.Judge] runs them on a packet that exists only in memory. At a condition that it does not
+// know, it follows both branches, and reports the result as uncertain if they differ.
 //
 // The package sends no packets and changes no rules.
 package firewall

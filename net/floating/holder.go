@@ -1,15 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package floating keeps floating addresses on the machine's network cards, and announces them by ARP and
-// neighbour advertisements. It does not choose the node that has an address.
+// Package floating implements floating IPs on a node: addresses that move to another node when their holder fails. It
+// adds them to the machine's network interfaces, and announces them by ARP and neighbour advertisements. The leader,
+// not this package, chooses the node that holds an address.
 //
 // An address has a lifetime of ten seconds, which is renewed. So it outlasts a restart of the process, and
 // the kernel removes it from a node that hangs.
 //
-// A node takes an address at once only when the leader assigns it. With an assignment that may be outdated,
-// it probes first, and leaves the address to a card that answers. A node with a session defends its address,
-// and one without lets go when another card claims it. A node that lets go sends a probe, which the holder
-// answers with an announcement: that redirects the clients of the former.
+// A node acquires an address immediately only when the leader assigns it. If the assignment may be outdated, the node
+// sends a probe first, and does not take the address if another machine responds. When another machine claims the
+// address, a node that has a session with the leader defends it, and a node without one releases it. A node that
+// releases an address sends a probe. The new holder responds with an announcement, which redirects the clients of the
+// former holder.
 package floating
 
 import (

@@ -5,10 +5,9 @@
 // package does not listen. Packets from other addresses are ignored, and a node is
 // accepted only at its own address. All packets are encrypted and bound to the swarm.
 //
-// A report is a suspicion, not a fact: every node of the swarm has the keys, and can
-// lie about all others. So nothing may be decided by it alone. Gossip carries no data
-// but the boot and the version of each node. It does not make, store or distribute
-// keys.
+// A report is a suspicion, not a fact: every node of the swarm has the keys, and can lie about all others. So nothing
+// may be decided by it alone. Gossip carries no data except the boot ID and the version of each node. It does not make,
+// store or distribute keys.
 //
 // In a swarm of 20 nodes, all know of a crash after 2.3 s (mean of ten, on two cores).
 // If two runs of one node alternate, its data directory was copied to another machine,

@@ -1,8 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package ingress is a node's part of the routing mesh. Every node accepts connections
-// to the published ports of all services and sends them to tasks on any node. The
-// tasks see the client's address.
+// Package ingress implements the routing mesh on one node. Every node accepts connections to the published ports of all
+// services and sends them to tasks on any node. The tasks see the client's address.
 //
 // Pure functions make the configuration (plan.go, containerplan.go and state.go), and
 // [Mesh] applies it. Ports that only one node publishes are in net/publish.
@@ -25,11 +24,9 @@
 //
 // # Addresses
 //
-// A client's address may be ambiguous on other nodes: 127.0.0.0/8, or a container on
-// the bridge. Such clients get the router's own address, which is link-local, and
-// replies to it are led back by the address. The same applies to services with
-// source=snat, and to a task's ports from the 41st on, which have no wire port. The
-// latter is logged.
+// A client's address may be ambiguous on other nodes: 127.0.0.0/8, or a container on the bridge. Such clients get the
+// router's own address, which is link-local, and replies to it are routed back by the address. The same applies to
+// services with source=snat, and to a task's ports from the 41st on, which have no wire port. The latter is logged.
 //
 // Each published port has wire ports of its own, even if two of them have the same
 // target: IPVS distinguishes connections by client and backend, and a client may use

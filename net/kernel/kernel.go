@@ -1,15 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package kernel loads the kernel modules that a node's networks need, and reports
-// which parts the kernel lacks.
+// Package kernel loads the kernel modules that a node's networks need, and reports which features the kernel does not
+// support.
 //
-// Most kernels load a module when it is first needed, by the program modprobe, which a
-// minimal image may not have. So the modules are loaded when the node starts. A kernel
-// may have everything built in, without modules. So each part is tested by using it,
-// in a temporary namespace.
+// Most kernels load a module when it is first needed, by the program modprobe, which a minimal image may not have. So
+// the modules are loaded when the node starts. A kernel may have everything built in, without modules. So each feature
+// is tested by using it, in a temporary namespace.
 //
-// A node runs without the missing parts. For example, without VXLAN it runs everything
-// that is on no network of the swarm.
+// A node runs without the missing features. For example, without VXLAN it still runs every container that is not on an
+// overlay network.
 package kernel
 
 import (

@@ -1,14 +1,14 @@
 // Package lease keeps two nodes from running the tasks of one volume at the same time.
 //
-// A volume's home is the node that runs its tasks, and its standby is a node with a copy that can take over. A home that
-// is cut off cannot be told to stop, so it runs the tasks only until a deadline, which the containers' shims enforce. It
-// extends that deadline by sending questions. The leader and the standby each answer with a promise not to take over for
-// [Length], and one promise is enough. The leader promotes the standby when neither has promised for [Wait]. DESIGN.md
-// shows why that is safe.
+// A volume's home node runs its tasks, and its standby is a node with a copy that can take over. A home node that is
+// cut off from the network cannot be told to stop, so it runs the tasks only until a deadline, which the containers'
+// shims enforce. It extends that deadline by sending renewal requests, called questions in the code. The leader and the
+// standby each reply with a promise not to take over for [Length], and one promise is enough. The leader promotes the
+// standby when neither has made a promise for [Wait]. DESIGN.md shows why that is safe.
 //
-// A term is one period of a lease, with its own key. The node's process only writes the [Terms] into a [Dir]. A separate
-// process, the keeper, asks and promises ([Warden]), so the lease is renewed even while the node's process is stopped,
-// locked or being replaced. The leader promises through a [Grantor].
+// A term is one period of a lease, with its own key. The node's process only writes the [Terms] into a [Dir]. A
+// separate process, the keeper, sends the requests and the standby's promises ([Warden]), so the lease is renewed even
+// while the node's process is stopped, locked or being replaced. The leader promises through a [Grantor].
 package lease
 
 import (

@@ -2,9 +2,8 @@
 
 // Package modules finds and loads kernel modules, without modprobe or udev.
 //
-// It reads the lists that depmod writes beside the modules: modules.dep,
-// modules.builtin, modules.alias and modules.softdep. It supports neither module
-// parameters nor the configuration files of modprobe.
+// It reads the lists that depmod writes next to the modules: modules.dep, modules.builtin, modules.alias and
+// modules.softdep. It supports neither module parameters nor the configuration files of modprobe.
 package modules
 
 import (

@@ -1,14 +1,15 @@
-// Package presence tells a node whose process is away from a machine that is lost.
+// Package presence distinguishes a node whose Skep process is not running from a machine that is down. In the first
+// case the node's containers still run, and should neither be replaced nor lose their traffic.
 //
-// While a node has no session, its keeper answers over UDP whether its containers run
-// ([Serve]). The leader asks before it declares a node down ([Asker]), and every node asks
-// before it stops sending connections to one that gossip suspects ([Filter]).
+// While a node has no session, its keeper process reports over UDP, on request, whether its containers are running
+// ([Serve]). The leader asks before it declares a node down ([Asker]), and every node asks before it stops sending
+// connections to one that gossip suspects ([Filter]).
 //
-// Questions go to the port of gossip, which is open between all nodes. The keeper reads them
-// from a raw socket, so it never keeps the node's process, of any version, from binding it.
+// Queries go to the gossip port, which is open between all nodes. The keeper reads them from a raw socket, so it never
+// prevents the node's process, of any version, from binding that port.
 //
-// A locked node has no keys, so nothing is signed. An answer must repeat the random number of
-// its question. Whoever can read that could as well drop the node's packets and so make it down.
+// A locked node has no keys, so nothing is signed. A reply must repeat the random number of its query. An attacker who
+// can read that number could just as well drop the node's packets, and make it appear down that way.
 package presence
 
 import (

@@ -1,8 +1,9 @@
 // Package bindpaths says which nodes have the paths that the services of a Compose project bind-mount.
 //
-// A task is rejected on a node that lacks such a path, and nodes that join after the first deploy usually do. The
-// stack's decisions list the nodes that have each path. A deploy writes that list, and the leader adds the nodes that
-// get the path later. Placement reads the list and not the service's spec, so a change of it restarts nothing.
+// A task is rejected on a node that does not have such a path, and nodes that join after the first deploy usually do
+// not. The stack's decisions list the nodes that have each path. A deploy writes that list, and the leader adds the
+// nodes that get the path later. Placement reads the list and not the service's spec, so a change of it restarts
+// nothing.
 package bindpaths
 
 import (

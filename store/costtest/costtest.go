@@ -1,5 +1,5 @@
-// Package costtest measures the cost of a function in what it allocates, which does not depend on
-// the load of the machine. Tests that use it must not run beside others.
+// Package costtest measures the cost of a function by its memory allocations, which does not depend on the load of the
+// machine. Tests that use it must not run in parallel with others.
 package costtest
 
 import (

@@ -1,8 +1,8 @@
 // Package cron has the rules for jobs that run on a schedule.
 //
-// The schedule is in the service's labels, and its state in [object.CronStatus]. A run begins in
-// the same write of the service that marks its due time as handled. So no due time runs twice,
-// whoever leads and whatever that leader's clock shows.
+// The schedule is in the service's labels, and its state in [object.CronStatus]. A run starts in the same write of the
+// service that marks its due time as handled. So no due time runs twice, whichever manager is the leader and whatever
+// its clock shows.
 package cron
 
 import (

@@ -7,7 +7,7 @@
 //
 // There are two marks. [labelspec.AdminOnly] restricts the object to admins. [labelspec.AdminOnlyKnown] records that an
 // operator may have seen a secret's data. They are labels and not fields, because they have to work at every format
-// level, and nodes of earlier versions are sent such objects. The API neither shows nor accepts them.
+// level, and nodes of older versions are sent such objects. The API neither shows nor accepts them.
 package custody
 
 import (

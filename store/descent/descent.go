@@ -1,14 +1,14 @@
 // Package descent tells which of two directories of a volume has the newer data.
 //
-// A volume's home is the directory that its tasks write to, and its epoch rises with each new home.
-// Epochs cannot tell which data is newer. A disk may return from an image with the right epoch and last month's
-// files, and a swarm may be restored with last month's records. So each directory keeps its own
-// [Lineage] on its own disk, and nothing but two lineages is needed to compare two directories.
+// A volume's home is the directory that its tasks write to, and its epoch rises with each new home. Epochs cannot tell
+// which data is newer. A disk may be restored from an image with the right epoch and last month's files, and a swarm
+// may be restored with last month's records. So each directory keeps its own [Lineage] on its own disk, and nothing but
+// two lineages is needed to compare two directories.
 //
-// A lineage is a list of branches, the oldest first. A branch is a time during which one process
-// wrote to one directory. It has a random name, and counts its steps. A home takes a step whenever
-// it hands its data out, and the copy gets the lineage of that step. A process never continues a
-// branch that it found on the disk, because another incarnation of that disk may have continued it:
+// A lineage is a list of branches, the oldest first. A branch is a period during which one process wrote to one
+// directory. It has a random name and a step counter. The home node increments the counter whenever it sends out its
+// data, and the copy gets the lineage as of that step. A process never continues a branch that it found on the disk,
+// because a clone or a later state of that disk may already have continued it:
 //
 //	image of the home    a:5
 //	the home, later      a:9

@@ -1,5 +1,5 @@
-// Package durable writes files so that they survive a crash or a power cut, and sets aside those that
-// are damaged all the same.
+// Package durable writes files so that they survive a crash or a power cut, and renames files that turn out to be
+// damaged anyway, so that they can be inspected later.
 package durable
 
 import (

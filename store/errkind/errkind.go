@@ -1,5 +1,6 @@
-// Package errkind makes errors that have a kind of containerd/errdefs without repeating it in their
-// text. The API turns the kind into a status code, and shows the text to the user.
+// Package errkind creates errors that match one of the error kinds of containerd/errdefs, such as ErrNotFound, without
+// including that kind's text in their message. The API turns the kind into a status code, and shows the text to the
+// user.
 package errkind
 
 import (

@@ -1,8 +1,8 @@
 // Package fixedip decides whether a service's task can have the fixed IP address that its spec asks for.
 //
-// All tasks of such a service have the same address, so the service may run only one task at a time. A new task gets the
-// address without waiting for the old one to end, because the old one may be on a node that never answers again. While
-// both have it, nodes send to the task in the most active state.
+// All tasks of such a service have the same address, so the service may run only one task at a time. A new task gets
+// the address without waiting for the old one to stop, because the old one may be on a node that never responds again.
+// While both have it, nodes send to the task in the most active state.
 package fixedip
 
 import (

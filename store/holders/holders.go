@@ -1,5 +1,5 @@
-// Package holders says which nodes may hold a floating address, which of them are preferred, and what is
-// wrong with the present holder. All functions depend only on a snapshot.
+// Package holders decides which nodes may hold a floating IP, which of them are preferred, and what is wrong with the
+// current holder. All functions depend only on a snapshot of the store.
 package holders
 
 import (

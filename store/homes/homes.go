@@ -1,11 +1,12 @@
-// Package homes finds the nodes that have the data of a replicated service's slots.
+// Package homes finds the nodes that have the local data of a replicated service's slots, so that a replacement task
+// can be scheduled on the node where its data is.
 //
-// Managers have no list of local volumes. They have the tasks of each slot: one that
-// ran with a named local volume or a writable bind mount is the trace of data on its node. The scheduler follows these
-// traces, the reaper keeps them, and skep status reports those that a slot has left. When a
-// service is removed, its traces become marks on their nodes.
+// Managers have no list of local volumes, but they do have the tasks of each slot. A task that ran with a named local
+// volume or a writable bind mount shows that its node has data; such a task is called a trace. The scheduler places new
+// tasks by these traces, the task reaper does not delete them, and 'skep status' reports data that a slot has left
+// behind. When a service is removed, its traces become marks on their nodes.
 //
-// In this package, a volume is either: the name of a local volume, or the path of a directory.
+// In this package, "volume" means either the name of a local volume or the path of a bind-mounted directory.
 package homes
 
 import (

@@ -153,7 +153,7 @@ func TestCheck_ReadsSecretsAsPeopleSaveThem(t *testing.T) {
 		{auth, "ann:" + strings.Replace(hash, "05", "20", 1), "cost 20"},
 		{auth, "ann:" + hash + "\nann:" + hash, "line 2: an earlier line"},
 		{auth, "\n", "has no user"},
-		{auth + " b.host=b.test b.port=80 b.auth=s", many.String(), "at most 56 KiB"},
+		{auth + " b.host=b.test b.port=80 b.auth=s", many.String(), "limited to 56 KiB"},
 	} {
 		d := httproute.Draft{State: state(t, map[string]string{"s": c.data})}
 		err := d.Check(nil, spec("new", "port=80 "+c.labels), now)

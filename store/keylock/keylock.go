@@ -1,4 +1,4 @@
-// Package keylock has a lock for each key. The wait for one ends with its context.
+// Package keylock provides a mutex for each key. Waiting for a lock can be cancelled with a context.
 package keylock
 
 import (

@@ -19,15 +19,15 @@ const Prefix = "skep."
 //
 // On: a service
 const (
-	// PublishAddress limits published ports to addresses.
+	// PublishAddress publishes ports only on specific IP addresses of the nodes.
 	// See: docs/networks.md#publish-a-port-at-one-address
 	PublishAddress = "skep.publish-address"
-	// IngressSource chooses whether tasks see their clients' addresses.
+	// IngressSource sets whether tasks see the IP addresses of the clients of published ports.
 	// See: docs/networks.md#published-ports
 	//
 	// The value is [SourcePreserve] or [SourceSNAT].
 	IngressSource = "skep.ingress.source"
-	// IngressIPv6 chooses whether published ports answer on IPv6. Without it they do while the proxy is enabled,
+	// IngressIPv6 sets whether published ports accept IPv6 connections. By default they do while the proxy is enabled,
 	// and on nodes without IPv4.
 	// See: docs/networks.md#published-ports-on-ipv6
 	IngressIPv6 = "skep.ingress.ipv6"
@@ -36,18 +36,18 @@ const (
 	//
 	// Package httpspec reads them.
 	HTTPPrefix = "skep.http."
-	// Expose lists the TCP ports of `expose` in a Compose file, for which an update waits.
+	// Expose lists the TCP ports from `expose` in a Compose file. An update waits for a new task to listen on them.
 	//
-	// Managers refuse the labels below [Prefix] that they do not know, and earlier ones have to store this one.
+	// Managers refuse the labels below [Prefix] that they do not know, and older ones have to store this one.
 	Expose = "io.skep.expose"
-	// Health chooses whether an unhealthy container is stopped.
+	// Health sets whether an unhealthy container is stopped or only reported.
 	// See: docs/services.md#health-that-is-only-reported
 	Health = "skep.health"
-	// Anywhere lists local volumes and directories to which the tasks are not tied: all nodes have
-	// the same files there, or a copy for each is intended.
+	// Anywhere lists local volumes and bind-mounted directories that should not tie the tasks to a node, because all
+	// nodes have the same files there, or because each node should have its own copy.
 	// See: docs/local-volumes.md#data-that-every-node-has
 	Anywhere = "skep.data.anywhere"
-	// Rebalance is `true` if tasks move by themselves to spread evenly, and `false` if they are never rebalanced.
+	// Rebalance is `true` to move tasks automatically so that they are spread evenly, or `false` to never rebalance them.
 	// See: docs/placement.md#rebalance
 	Rebalance = "skep.rebalance"
 )
@@ -57,13 +57,13 @@ const (
 // On: a service
 // See: docs/start-order.md
 const (
-	// After lists the services that start first.
+	// After lists the services that must start before this one.
 	After = "skep.after"
-	// AfterStarted lists those of the services in `skep.after` that need not be healthy.
+	// AfterStarted lists the services in `skep.after` that only have to be running, not healthy.
 	AfterStarted = "skep.after.started"
 	// PreDeploy is a command that has to succeed before a new version starts.
 	PreDeploy = "skep.pre-deploy"
-	// PreDeployTimeout limits how long that command may take.
+	// PreDeployTimeout limits how long the pre-deploy command may run.
 	PreDeployTimeout = "skep.pre-deploy.timeout"
 )
 
@@ -72,11 +72,11 @@ const (
 // On: a service
 // See: docs/jobs.md#jobs-on-a-schedule
 const (
-	// Cron is the schedule of a job.
+	// Cron is the schedule of a job, in cron syntax.
 	Cron = "skep.cron"
 	// CronZone is the time zone of the schedule.
 	CronZone = "skep.cron.zone"
-	// CronOverlap chooses what happens if a run is due while the previous one has not ended.
+	// CronOverlap sets what happens if a run is due while the previous one is still running: `skip` or `replace`.
 	CronOverlap = "skep.cron.overlap"
 	// CronWindow limits how late a run may start.
 	CronWindow = "skep.cron.window"
@@ -87,17 +87,17 @@ const (
 // On: a service
 // Set by: `skep stack deploy`
 const (
-	// Compose marks the services of a stack that is read by the Compose Specification.
+	// Compose marks the services of a stack whose file is interpreted according to the Compose Specification.
 	// See: docs/compose.md#swarm-stack-files
 	//
 	// The stack's later files are read that way too, because by Docker's rules its services would lose volumes.
 	Compose = "skep.compose"
-	// SharedWith names the services with which a Compose file lets this one write to volumes.
+	// SharedWith lists the services that may write to the same volumes as this one, according to the Compose file.
 	// See: docs/folders.md#who-shares-a-volume
 	//
 	// [Partners] reads it.
 	SharedWith = "skep.shared-with"
-	// UnconfirmedImage marks an image that was chosen while the registry could not be asked for its tag.
+	// UnconfirmedImage marks an image that may be outdated, because its tag could not be looked up in the registry.
 	// On: a service or container
 	// Set by: Skep
 	// See: docs/image-tags.md
@@ -113,15 +113,15 @@ const (
 // On: a job
 // Set by: Skep
 const (
-	// DNSZone is the zone that the job changes for a certificate.
+	// DNSZone is the DNS zone in which the job sets records to obtain a certificate.
 	// See: docs/certificates.md
 	DNSZone = "skep.dns.zone"
-	// Run is the service for which the job runs one command.
+	// Run is the service for which the job runs a one-off command.
 	// See: docs/services.md#run-one-command
 	//
 	// [IsRun] recognizes such a job.
 	Run = "skep.run"
-	// RunSize is the size of that command's terminal.
+	// RunSize is the terminal size of the one-off command.
 	// See: docs/services.md#run-one-command
 	RunSize = "skep.run.size"
 )
@@ -196,18 +196,19 @@ const (
 //
 // On: a container
 const (
-	// Files lists the paths at which the container has files of the project.
+	// Files lists the paths in the container at which uploaded project files are mounted.
 	// Set by: `skep stack deploy`
 	// See: docs/folders.md#files-that-services-read
 	//
-	// They are the targets of the trees of files that travel with the service.
+	// They are the targets of the trees of files that are uploaded with the service.
 	Files = "skep.files"
-	// Versions lists the version of the folder that each volume gets, unless an edit meets a task's change.
+	// Versions lists the version of the project directory to deploy to each volume. It is not applied if a task has
+	// changed the same files.
 	// Set by: `skep stack deploy`
 	// See: docs/folders.md#folders-that-services-write
 	Versions = "skep.folder-versions"
-	// JobInputs is a sum of the project's files that a job mounts from its node. The job runs again when they change.
-	// On another service, it changes when a deploy finds new code in a bind mount, or edits the copy of one.
+	// JobInputs is a checksum of the project files that a job bind-mounts from its node. The job runs again when they
+	// change. On other services, it changes when a deploy finds new code in a bind mount, or updates a copy of one.
 	// Set by: `skep stack deploy`
 	JobInputs = "skep.job-inputs"
 	// GenericResources lists the named resources that a task has received, as `kind=name,kind=name`.
@@ -223,7 +224,7 @@ const (
 //
 // On: a node
 const (
-	// Maintenance marks a node that has no tasks because it restarts. Tasks with data wait for it.
+	// Maintenance marks a node that is drained for a restart. Tasks whose data is on the node wait for it to return.
 	// See: docs/maintenance.md#reboot-a-node
 	//
 	// Its value is the availability that the node gets back afterwards.
@@ -234,11 +235,11 @@ const (
 	//
 	// The details are at object.Home.
 	HomePrefix = "skep.home."
-	// LeftBehindPrefix gives up the local volumes that a task has left on the node, as
+	// LeftBehindPrefix tells Skep that the local volumes that a task left on the node are no longer needed, as
 	// `skep.left-behind.SERVICE.SLOT`. It deletes no data.
 	// See: docs/local-volumes.md#after-a-task-has-moved
 	LeftBehindPrefix = "skep.left-behind."
-	// MissingPrefix names a local volume that the node had, and that a restore of the swarm did not bring back.
+	// MissingPrefix names a local volume that the node used to have, and that is missing after a restore of the swarm.
 	// Set by: Skep
 	// See: docs/local-volumes.md#after-a-restore-of-the-swarm
 	MissingPrefix = "skep.missing."
@@ -257,13 +258,13 @@ const (
 	// FailedDisk says which disk has failed, and how.
 	// See: docs/recover.md#failed-disk
 	FailedDisk = "skep.failed-disk"
-	// FailedVolumes lists the volumes on such disks, with spaces between them, or is `*` for all.
+	// FailedVolumes lists the volumes on failed disks, separated by spaces, or is `*` for all volumes.
 	// See: docs/recover.md#failed-disk
 	FailedVolumes = "skep.failed-disk.volumes"
-	// LowDisk is `true` while the node has little room for new images.
+	// LowDisk is `true` while the node is low on disk space for new images.
 	// See: docs/disk-space.md#placement
 	LowDisk = "skep.low-disk"
-	// Unreached lists the IDs of the nodes whose tasks do not answer this one, with spaces between them.
+	// Unreached lists the IDs of the nodes whose tasks this node cannot reach, separated by spaces.
 	// See: docs/placement.md#nodes-that-others-cannot-reach
 	Unreached = "skep.unreached"
 	// MachineKey is the public key by which clients recognise the machine.
@@ -281,14 +282,14 @@ const AllVolumes = "*"
 //
 // On: a secret or config
 const (
-	// Rotate refuses changed data if it is `false`.
+	// Rotate is `false` to reject any change to the data of the secret or config.
 	// See: docs/secrets.md
 	Rotate = "skep.rotate"
-	// Former marks the data from before a change, and has the name that it had then.
+	// Former marks a previous version of a secret or config. The value is its original name.
 	// Set by: Skep
 	// See: docs/secrets.md#rotate-a-secret-or-change-a-config
 	Former = "skep.former-version-of"
-	// FilesSum identifies the files of a project that the secret holds.
+	// FilesSum is a checksum of the project files that the secret holds.
 	// On: a secret
 	// Set by: `skep stack deploy`
 	//
@@ -300,14 +301,14 @@ const (
 	//
 	// It is on the same part as [FilesSum].
 	FilesAsked = "skep.files.asked"
-	// AdminOnly marks what only an admin may use or change.
+	// AdminOnly marks a secret or config that only an admin may use or change.
 	// Set by: Skep
 	// See: docs/security.md
 	//
 	// Package custody has the rules.
 	AdminOnly = "skep.admin-only"
-	// AdminOnlyKnown marks data that an operator may know, because somebody below admin has written
-	// it, or given it to a service.
+	// AdminOnlyKnown marks data that an operator may know, because a user without the admin role wrote
+	// it or added it to a service.
 	// Set by: Skep
 	// See: docs/security.md
 	AdminOnlyKnown = "skep.admin-only.known"
@@ -317,32 +318,32 @@ const (
 //
 // On: a volume
 const (
-	// Local keeps a new volume local if it is `true`.
+	// Local is `true` to create a local volume instead of a swarm volume.
 	// On: a volume of a stack
 	// See: docs/compose.md
 	Local = "skep.local"
-	// Folder marks a volume that stands for a folder of a project.
+	// Folder marks a volume that replaces a bind-mounted directory of a project.
 	// Set by: `skep stack deploy`
 	// See: docs/folders.md#folders-that-services-write
 	//
 	// The value is its key.
 	Folder = "skep.folder"
-	// File marks a volume that stands for a file of a project.
+	// File marks a volume that replaces a bind-mounted file of a project.
 	// Set by: `skep stack deploy`
 	// See: docs/folders.md#folders-that-services-write
 	//
 	// The value is its key.
 	File = "skep.file"
-	// Fill marks a volume that still waits for its first files. No task starts with it meanwhile.
+	// Fill marks a volume whose initial files have not been copied yet. Tasks that mount it wait until they are.
 	// Set by: `skep stack deploy`
 	Fill = "skep.fill"
-	// From marks a volume whose first files came from a node. The value is the node's ID, a colon and the path.
+	// From marks a volume whose initial files were copied from a node. The value is the node's ID, a colon and the path.
 	// Set by: `skep stack deploy`
 	From = "skep.from"
-	// SharedByUser is `true` if a user has set the volume's option `shared`. Deployments then leave that option alone.
+	// SharedByUser is `true` if a user has set the volume's option `shared`. Deployments then do not change that option.
 	// Set by: `skep volume update`
 	SharedByUser = "skep.shared-by-user"
-	// Scratch marks the space in which a backup is verified. The value is the name of the backup's volume.
+	// Scratch marks a temporary volume in which a backup is verified. The value is the name of the backed-up volume.
 	// Set by: Skep
 	// See: docs/backups.md
 	Scratch = "skep.scratch"
@@ -352,7 +353,7 @@ const (
 //
 // On: a network
 const (
-	// Reserved lists addresses that only `skep.ipv4-address` and `skep.ipv6-address` can take.
+	// Reserved lists addresses that are assigned only on request, with `skep.ipv4-address` or `skep.ipv6-address`.
 	// See: docs/networks.md#fixed-addresses
 	Reserved = "skep.reserved-addresses"
 )

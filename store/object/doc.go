@@ -25,6 +25,6 @@
 // Times of creation come from the clocks of leaders, which may differ or have been set back. So a
 // task always counts as later than the one that it replaces.
 //
-// The file rebalance.go has what the store says about rebalancing: the label that asks for it, and the
-// mark of a task that was made to move a slot to another node.
+// The file rebalance.go defines what is stored about rebalancing: the label that asks for it, and the mark of a task
+// that was made to move a slot to another node.
 package object

@@ -1,4 +1,4 @@
-// Package pace lets loops wait, back off after failures, and wake each other.
+// Package pace has helpers for background loops: they let a loop sleep, back off after failures, and wake each other.
 package pace
 
 import (

@@ -1,5 +1,5 @@
-// Package plaintext reads text in the encodings that people save it in, and checks text that will be
-// written into files.
+// Package plaintext reads text files in the encodings that common editors use, and checks that a value has no line
+// breaks or control characters before it is written into a file.
 package plaintext
 
 import (

@@ -1,10 +1,9 @@
-// Package replica is a member of the Raft group that replicates the store, based on
-// hashicorp/raft.
+// Package replica replicates the store with Raft, based on hashicorp/raft. Each manager runs one [Member] of the Raft
+// cluster.
 //
-// A change that [Member.Propose] has acknowledged is on the disks of a majority and
-// is never lost or reordered. If the outcome of a change is unknown, the error says
-// so. While this member leads, it runs the function that was passed to [Member.Run].
-// A failure of the disk, or a command that this program does not support, ends the
+// A change that [Member.Propose] has acknowledged is on the disks of a majority and is never lost or reordered. If the
+// outcome of a change is unknown, the error says so. While this member is the leader, it runs the function that was
+// passed to [Member.Run]. A failure of the disk, or a command that this version of Skep does not support, stops the
 // member: Run returns, and must not be called again in the same process.
 //
 // The caller decides which nodes are members, and provides the transport.

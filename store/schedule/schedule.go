@@ -1,8 +1,8 @@
 // Package schedule reads the schedules of jobs and backups, and finds their due times.
 //
-// When clocks go forward, the due times that are left out become one, at the moment of the change.
-// When they go back, a due time that comes twice counts only the first time. A schedule for every
-// hour has neither rule, and keeps its rhythm.
+// Daylight saving time needs two rules. When clocks go forward, the due times that are skipped become a single one, at
+// the moment of the change. When clocks go back, a due time that occurs twice counts only the first time. Neither rule
+// applies to a schedule that runs every hour: it keeps its interval.
 package schedule
 
 import (

@@ -1,9 +1,9 @@
 // Package startorder decides what a service's new tasks wait for: other services (skep.after), and
 // its own pre-deploy command (skep.pre-deploy).
 //
-// The API checks the labels and stores their meaning in [object.Service.Order]. Everything else
-// reads only that field, so a label that an earlier version stored has no effect. All functions
-// decide from a snapshot; the orchestrator carries the decisions out.
+// The API checks the labels and stores their meaning in [object.Service.Order]. Everything else reads only that field,
+// so a label that an older version stored has no effect. All functions decide from a snapshot; the orchestrator carries
+// the decisions out.
 package startorder
 
 import (

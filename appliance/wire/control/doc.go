@@ -1,7 +1,6 @@
-// Package control is the control port, and how other nodes reach it: one TCP
-// port on every manager, TLS 1.3 only, with three protocols inside (ALPN): h2 for
-// requests and streams, skep-raft/1 for Raft's own framing, and skep-session/1 for the
-// messages of an agent's session.
+// Package control implements the server and the client of the control port, over which nodes talk to managers. It is
+// one TCP port on every manager. It accepts only TLS 1.3, and carries three protocols (chosen by ALPN): h2 for requests
+// and streams, skep-raft/1 for Raft's own framing, and skep-session/1 for the messages of an agent's session.
 //
 // The peer's certificate identifies it; the [Authorizer] decides what it may do now. The
 // Authorizer is called when a connection begins, at every request, and again after
@@ -19,13 +18,12 @@
 //
 // The package keeps no list of nodes and does not retry: callers do.
 //
-// A connection is closed below its TLS, so that nothing can delay the close. Go's
-// verification of certificates is off on both sides and pki.Verify does it (chain, names,
-// usage, swarm): Go's needs a new pool for each change of roots, and skips parts when it
-// resumes a session. Status 401 comes from the authorization alone, 501 means that there
-// is no route, 421 names the leader, and every other status is the handler's. The dialer
-// keeps one HTTP/2 connection per manager while it has requests, pings it when it is silent, and
-// replaces it when the node has a new certificate; requests under way finish on the old one.
+// A connection is closed below its TLS, so that nothing can delay the close. Go's verification of certificates is off
+// on both sides and pki.Verify does it (chain, names, usage, swarm): Go's needs a new pool for each change of roots,
+// and skips parts when it resumes a session. Status 401 comes from the authorization alone, 501 means that there is no
+// route, 421 names the leader, and every other status is the handler's. The dialer keeps one HTTP/2 connection per
+// manager while it has requests, pings it when it is silent, and replaces it when the node has a new certificate;
+// requests in progress finish on the old one.
 package control
 
 import (

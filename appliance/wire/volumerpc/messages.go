@@ -1,15 +1,15 @@
-// Package volumerpc has the leader's requests to nodes about the swarm's volumes, and their transport.
+// Package volumerpc defines the requests that the leader sends to nodes to manage swarm volumes, and their transport.
 //
-// A volume's data is on one node, its home. Its epoch grows whenever it gets another home or other data. Other nodes
-// may have a copy, which is brought up to date in rounds, and is whole when it shows the volume at one instant. A
-// directory's lineage is the history of its data (package descent). A mirror is a second directory on the home that
-// holds a snapshot.
+// A volume's data is on one node, its home node. Its epoch increases whenever the volume gets another home node or
+// other data. Other nodes may have a copy, which is updated by syncs (called rounds in the code). A copy is "whole"
+// when it is a consistent snapshot of the volume. A directory's lineage is the history of its data (package descent). A
+// mirror is a second directory on the home node that holds a snapshot.
 //
-// The leader decides, and nodes carry out. Each request names the ID and the epoch that it was decided on, and a node
-// refuses one that its disk contradicts, so a request of a former leader that arrives late does no harm. Every
-// request can be repeated. One that is interrupted leaves the disk as it was before or as it is after, except for a
-// copy that was not whole anyway. An error of the kind errdefs.ErrUnavailable means that the node was not reached,
-// that the connection broke, or that the node has restarted and its home is not confirmed yet.
+// The leader makes all decisions, and nodes execute them. Each request names the ID and the epoch that it was decided
+// on, and a node refuses one that does not match the state on its disk, so a request of a former leader that arrives
+// late does no harm. Every request can be repeated. One that is interrupted leaves the disk as it was before or as it
+// is after, except for a copy that was not whole anyway. An error of the kind errdefs.ErrUnavailable means that the
+// node was not reached, that the connection broke, or that the node has restarted and its home is not confirmed yet.
 package volumerpc
 
 import (

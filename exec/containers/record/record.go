@@ -1,5 +1,5 @@
-// Package record defines what is stored about a container, its record and its status, and
-// keeps both in sealed files. It also knows where a container's other files are.
+// Package record defines what is stored about a container, its record and its status, and keeps both in encrypted
+// files. It also knows where a container's other files are.
 package record
 
 import (

@@ -1,7 +1,7 @@
-// Package sqlitewal writes the transactions in a write-ahead log of SQLite to their database, as
-// SQLite does when its last connection closes (https://www.sqlite.org/fileformat2.html#walformat).
+// Package sqlitewal checkpoints a SQLite write-ahead log: it writes the log's transactions to the database, as SQLite
+// does when its last connection closes (https://www.sqlite.org/fileformat2.html#walformat).
 //
-// It does not lock the database. The caller knows that the program which wrote the log has ended.
+// It does not lock the database. The caller must ensure that the program that wrote the log has exited.
 package sqlitewal
 
 import (

@@ -7,6 +7,6 @@
 // the canonical form that a catalog stores, with either a tag or a digest:
 // docker.io/library/nginx:latest, or docker.io/library/nginx@sha256:….
 //
-// The part in manifest*.go decodes and checks the documents of an image (manifest, index and config)
-// in the formats of OCI and Docker, and chooses an index's manifest for a platform. It does no I/O.
+// The files manifest*.go decode and check the documents of an image (manifest, index and config) in the formats of OCI
+// and Docker, and choose an index's manifest for a platform. They do no I/O.
 package catalog

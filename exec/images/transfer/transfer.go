@@ -4,16 +4,16 @@
 //
 // # Pull
 //
-// A pull reads the manifest, of an index the one for the platform, then the config, then four
-// layers at a time. A layer's body is read once: it is written to a blob and unpacked while it
-// arrives. A layer that is already unpacked is not fetched in another compression; a push or
-// save of such an image uses the blob that the store has.
+// A pull reads the manifest (for a multi-platform index, the one for the platform), then the config, then four layers
+// at a time. A layer's body is read once: it is written to a blob and unpacked while it arrives. A layer that is
+// already unpacked is not fetched in another compression; a push or save of such an image uses the blob that the store
+// has.
 //
-// An image that is named by digest is looked up here, then on other nodes, then in the
-// registry: bytes that match a digest cannot be stale. A tag is resolved by the registry. If
-// that does not have it, or does not answer within 10 s while another node has the image, the
-// other node's is used, unless this node's own is newer (see package imagetag). A transfer that breaks off or stalls continues at another node. Blobs
-// from another node are always kept, so that the next node can fetch them here.
+// An image that is named by digest is looked up here, then on other nodes, then in the registry: bytes that match a
+// digest cannot be stale. A tag is resolved by the registry. If that does not have it, or does not respond within 10 s
+// while another node has the image, the other node's is used, unless this node's own is newer (see package imagetag). A
+// transfer that is interrupted or stalls continues at another node. Blobs from another node are always kept, so that
+// the next node can fetch them here.
 //
 // # Archives
 //

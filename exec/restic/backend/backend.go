@@ -1,8 +1,8 @@
-// Package backend stores the files of a restic repository in a folder, over SFTP or in S3.
+// Package backend stores the files of a restic repository in a directory, over SFTP or in S3.
 //
-// A file appears whole or not at all, and is durable when Save returns. Every call ends, even if
-// the target hangs. A call to a server that is away is repeated for minutes, so a long transfer goes
-// on where it stopped. Credentials come from the target alone, never from the machine.
+// A file is written atomically, and is durable when Save returns. Every call returns eventually, even if the backup
+// target hangs. A call to an unreachable server is retried for minutes, so a long transfer resumes where it stopped.
+// Credentials come only from the backup target's configuration, never from the machine.
 package backend
 
 import (

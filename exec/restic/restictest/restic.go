@@ -1,5 +1,5 @@
-// Package restictest starts the real programs that backups are tested against: restic, OpenSSH's
-// server and SeaweedFS. The servers listen on loopback, and end with the test.
+// Package restictest starts the real programs that backups are tested against: restic, OpenSSH's server and SeaweedFS.
+// The servers listen on loopback, and are stopped when the test finishes.
 package restictest
 
 import (

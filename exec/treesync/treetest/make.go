@@ -1,5 +1,5 @@
-// Package treetest makes directory trees with every kind of file, and compares trees. It shares no
-// code with what it judges.
+// Package treetest makes directory trees with every kind of file, and compares trees. It shares no code with the
+// packages that it tests.
 package treetest
 
 import (

@@ -1,8 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package umltest runs tests of a package in user-mode Linux: a kernel that is an
-// ordinary process. It has what the machine's own kernel may lack: IPVS, ESP, and
-// modules that can be loaded.
+// Package umltest runs tests of a package in user-mode Linux: a kernel that is an ordinary process. It has features
+// that the machine's own kernel may be missing: IPVS, ESP, and modules that can be loaded.
 //
 // The package's TestMain calls [Main]. A test calls [Run] with a pattern of test
 // names. Run boots linux.uml (of Debian's package user-mode-linux) with the same test

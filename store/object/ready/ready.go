@@ -1,4 +1,5 @@
-// Package ready has the one definition of "ready": a new task is ready when it serves what the old one served.
+// Package ready decides whether a new task is ready to replace an old one. There is one definition of "ready": a new
+// task is ready when it serves what the old one served.
 //
 // Three parts of the swarm collect the evidence, and write it into the task's status. Its node looks at its sockets and
 // sends it requests (exec/tasks), the leader tells that node what the old task served (manager/dispatcher), and the

@@ -1,8 +1,8 @@
-// Package controltest makes callers of every class for tests of a control port,
-// and tries all of them on all of its routes.
+// Package controltest tests the authorization of a control port: it creates a caller of every class, and sends a
+// request from each of them to every route.
 //
-// It judges a port from the outside only: by what a caller that has a real
-// certificate and a real connection is answered.
+// It tests a port only from the outside, by the responses that a caller with a real certificate and a real connection
+// receives.
 package controltest
 
 import (
