@@ -19,8 +19,8 @@ import (
 // crashLimit is the number of tasks that must crash during a release before their service counts as failing.
 const crashLimit = 3
 
-// condition is how far a service has come in a release. The order matters: callers compare conditions with
-// < and >, and a later one is worse.
+// condition is the progress of a service in a release. The order matters: callers compare conditions with < and >, and
+// a greater one is worse.
 type condition int
 
 const (
@@ -30,8 +30,8 @@ const (
 	waiting
 	// starting means that its tasks are being started. Services that need it may fail meanwhile.
 	starting
-	// silent means that a task runs but does not serve yet.
-	silent
+	// notServing means that a task runs but does not serve yet.
+	notServing
 	// failing means that its tasks crash, are unhealthy or fit no node, but that it may still recover.
 	failing
 	// failed means that it will not recover by itself.
@@ -45,38 +45,40 @@ type serviceStatus struct {
 	condition condition
 	// state describes the condition to the user.
 	state string
-	// awaits is what a silent service has yet to do.
-	awaits string
-	// culprit is the ID of a task whose log shows why the service fails, or "".
-	culprit string
+	// notServingReason says why a service in the condition notServing does not count as serving yet.
+	notServingReason string
+	// failedTask is the ID of a task whose log shows why the service fails, or "".
+	failedTask string
 	// monitored is set while the swarm is still updating the service or rolling it back.
 	monitored bool
 	// hasNewTask is set if a running task has started during the release.
 	hasNewTask bool
 	// jobRunning is set while the service runs a migration, or waits for that of an earlier release.
 	jobRunning bool
-	// mayMigrate is set while a new task's program is alive and not ready yet. Many migrate their database at that time.
+	// mayMigrate is set while a new task's process is running but not ready yet. Many applications migrate their
+	// database during that time.
 	mayMigrate bool
-	// closedSince is when a new task began to run that exposes a port, and listens on none yet. It is zero without one.
+	// closedSince is the start time of a new task that exposes a port but does not listen on any yet. It is zero if
+	// there is no such task.
 	closedSince time.Time
-	// response is the worst that a new task sends its node on a route.
+	// response is the worst response that a new task has given when its node probed the service's HTTP route.
 	response object.Response
-	// isHeldUp is set if it starts later than usual, for a reason that the user should know.
-	isHeldUp bool
+	// isDelayed is set if the service starts later than usual, for a reason that the user should see.
+	isDelayed bool
 	// completed is set if the service's tasks have done their work and ended.
 	completed bool
 }
 
-// blame returns a status whose text is state, followed by the error of the first culprit if there is one.
-func blame(c condition, state string, culprits []Task) serviceStatus {
-	if len(culprits) == 0 {
+// failureStatus returns a status whose text is state, followed by the error of the first failed task if there is one.
+func failureStatus(c condition, state string, failedTasks []Task) serviceStatus {
+	if len(failedTasks) == 0 {
 		return serviceStatus{condition: c, state: state}
 	}
-	why := cmp.Or(culprits[0].Status.Err, culprits[0].Status.Message)
-	if culprits[0].Reason == object.ReasonLost {
+	why := cmp.Or(failedTasks[0].Status.Err, failedTasks[0].Status.Message)
+	if failedTasks[0].Reason == object.ReasonLost {
 		why = "its task was interrupted, for example by a restart of its node, and may have done only part of its work"
 	}
-	return serviceStatus{condition: c, state: state + ": " + why, culprit: culprits[0].ID}
+	return serviceStatus{condition: c, state: state + ": " + why, failedTask: failedTasks[0].ID}
 }
 
 // statusOf returns the status of a step's service. The step must have a spec, and must either have been sent or need
@@ -90,9 +92,9 @@ func (s State) statusOf(r *object.Release, step *object.ReleaseStep) serviceStat
 	if step.Bystander {
 		since = 0 // it only gets a warning, for which its earlier crashes count too
 	}
-	t := tallyOf(live, s.tasksOf(live), since)
+	t := groupTasks(live, s.tasksOf(live), since)
 	if !hasSpecOf(live, step) {
-		return withOtherSpec(live, t)
+		return otherSpecStatus(live, t)
 	}
 	switch {
 	case isScheduled(&live.Spec): // a release does not run it
@@ -100,22 +102,23 @@ func (s State) statusOf(r *object.Release, step *object.ReleaseStep) serviceStat
 	case object.RunSkipped(live):
 		return serviceStatus{state: "not run again"}
 	}
-	status := s.byTasks(live, t, step.MustAnswer && live.JobStatus == nil)
+	status := s.statusFromTasks(live, t, step.MustAnswer && live.JobStatus == nil)
 	if status.completed && live.JobStatus == nil && hasPorts(step.Spec) {
-		status = endedServer(step, t)
+		status = exitedServerStatus(step, t)
 	}
 	// An earlier release may have left the update paused. That is no failure if this release does not change
 	// the service, and all tasks run its spec by now.
 	pauseIsObsolete := step.Action == object.StepKeep && status.condition == settled
 	if rollout.Paused(live.UpdateStatus) && !pauseIsObsolete {
-		return blame(failed, "its update is paused", whyUpdateFailed(t))
+		return failureStatus(failed, "its update is paused", whyUpdateFailed(t))
 	}
 	status.monitored = updateState(live) == swarm.UpdateStateUpdating || updateState(live) == swarm.UpdateStateRollbackStarted
 	status.jobRunning = status.condition == starting && s.Migrates(live)
-	hasStartedProgram := slices.ContainsFunc(t.pending, func(t Task) bool { return t.UpToDate && t.Status.State == swarm.TaskStateStarting })
-	status.mayMigrate = status.condition == silent || status.condition == starting && hasStartedProgram
+	hasStartedProcess := slices.ContainsFunc(t.pending, func(t Task) bool { return t.UpToDate && t.Status.State == swarm.TaskStateStarting })
+	isStartingUp := status.condition == starting && hasStartedProcess
+	status.mayMigrate = status.condition == notServing || isStartingUp
 	for _, task := range t.running {
-		if task.Version.Index <= r.Since {
+		if task.Version.Index <= r.Since { // it was already running before the release
 			continue
 		}
 		status.hasNewTask = true
@@ -127,32 +130,35 @@ func (s State) statusOf(r *object.Release, step *object.ReleaseStep) serviceStat
 	return status
 }
 
-// hasSpecOf reports whether a service has the spec of its step, apart from what users have done by operating it.
+// hasSpecOf reports whether a service has the spec of its step. Later changes to its [operations], such as scaling, are
+// ignored.
 func hasSpecOf(live *swarm.Service, step *object.ReleaseStep) bool {
-	if same(live.Spec, *step.Spec) {
+	if sameSpec(live.Spec, *step.Spec) {
 		return true
 	}
-	// A step may change nothing but a secret's version. The swarm's rollback of that leaves the same code, and no
-	// previous spec.
+	// If a step changes only the version of a secret, the code is the same before and after it, so sameCode cannot tell
+	// that the swarm has rolled the update back. Such a rollback restores the digest from before the step, and clears
+	// PreviousSpec.
 	isUndone := live.PreviousSpec == nil && digest(live.Spec) == step.Before
 	return !isUndone && sameCode(live.Spec, *step.Spec)
 }
 
-// endedServer returns the status of a service that has a port or a route, and whose tasks have completed.
-func endedServer(step *object.ReleaseStep, t tally) serviceStatus {
-	ended := serviceStatus{condition: failed, state: "does not serve: its process exited with code 0", culprit: t.completed[0].ID}
-	if normal(*step.Spec).TaskTemplate.RestartPolicy.Condition == swarm.RestartPolicyConditionAny {
+// exitedServerStatus returns the status of a service that has a port or a route, and whose tasks have exited with code
+// 0. A server is meant to keep running, so that is a failure.
+func exitedServerStatus(step *object.ReleaseStep, t taskGroups) serviceStatus {
+	ended := serviceStatus{condition: failed, state: "does not serve: its process exited with code 0", failedTask: t.completed[0].ID}
+	if normalized(*step.Spec).TaskTemplate.RestartPolicy.Condition == swarm.RestartPolicyConditionAny {
 		ended.condition = failing // the swarm is about to replace the task
 	}
 	return ended
 }
 
-// notServing returns the status of a service with a task that is [ready.NotServing].
-func notServing(t Task) serviceStatus {
+// notServingStatus returns the status of a service with a task that is [ready.NotServing].
+func notServingStatus(t Task) serviceStatus {
 	why := t.Status.Err
 	var remedy string
 	switch {
-	case why != "":
+	case why != "": // the node has given a reason
 	case t.Served.Response == object.RespondsNot:
 		why = "it does not respond on its route"
 		remedy = ". If it never responds at that path, set another path with the label skep.http.check"
@@ -160,7 +166,7 @@ func notServing(t Task) serviceStatus {
 		why = "it listens on none of its ports"
 		remedy = ". Make it listen on 0.0.0.0, or correct or remove the ports in the Compose file"
 	}
-	return serviceStatus{condition: silent, state: "does not serve: " + why + remedy, awaits: why, culprit: t.ID}
+	return serviceStatus{condition: notServing, state: "does not serve: " + why + remedy, notServingReason: why, failedTask: t.ID}
 }
 
 // hasPorts reports whether a service has a route or a published port.
@@ -168,57 +174,57 @@ func hasPorts(spec *swarm.ServiceSpec) bool {
 	return hasRoutes(spec) || len(object.PortsOf(spec.EndpointSpec)) > 0
 }
 
-// withOtherSpec returns the state of a service that no longer has the spec of its step. It has been rolled
+// otherSpecStatus returns the state of a service that no longer has the spec of its step. It has been rolled
 // back, or somebody else has updated it.
-func withOtherSpec(live *swarm.Service, t tally) serviceStatus {
+func otherSpecStatus(live *swarm.Service, t taskGroups) serviceStatus {
 	switch updateState(live) {
 	case swarm.UpdateStateRollbackStarted:
-		return serviceStatus{condition: starting, state: "is being rolled back", isHeldUp: true}
+		return serviceStatus{condition: starting, state: "is being rolled back", isDelayed: true}
 	case swarm.UpdateStateRollbackCompleted:
-		return whyRolledBack("rolled back", live, t)
+		return rolledBackStatus("rolled back", live, t)
 	case swarm.UpdateStateRollbackPaused:
-		return whyRolledBack("its rollback is paused", live, t)
+		return rolledBackStatus("its rollback is paused", live, t)
 	default:
 		return serviceStatus{condition: replaced, state: "was changed outside this release"}
 	}
 }
 
-// whyRolledBack blames the task that has made an update fail.
-func whyRolledBack(state string, live *swarm.Service, t tally) serviceStatus {
-	status := blame(failed, state, whyUpdateFailed(t))
+// rolledBackStatus returns the status of a service whose update was rolled back, with the task that caused that.
+func rolledBackStatus(state string, live *swarm.Service, t taskGroups) serviceStatus {
+	status := failureStatus(failed, state, whyUpdateFailed(t))
 	switch {
-	case status.culprit != "":
-		// A task has failed, and blame has added its error.
+	case status.failedTask != "":
+		// A task has failed, and failureStatus has added its error.
 	case live.PreviousSpec != nil:
 		// An automatic rollback clears PreviousSpec, so a user has asked for this one.
 		status.state += " by hand"
-	case len(t.dropped) > 0:
+	case len(t.stopped) > 0:
 		// The new task did not crash, but was stopped. Stopping it has overwritten the error that counted
 		// its failed requests, so only a general reason can be given.
 		status.state += ": its new task returned errors to requests, or did not respond to them"
-		status.culprit = t.dropped[0].ID
+		status.failedTask = t.stopped[0].ID
 	}
 	return status
 }
 
 // whyUpdateFailed returns the tasks that may have made an update fail, the most likely first.
-func whyUpdateFailed(t tally) []Task {
-	return slices.Concat(withReason(t.running, object.ReasonFailsRequests), t.crashed, t.givenUp)
+func whyUpdateFailed(t taskGroups) []Task {
+	return slices.Concat(withReason(t.running, object.ReasonFailsRequests), t.crashed, t.unreplaced)
 }
 
-// byTasks returns the status of a service according to its tasks, ignoring the status of its update. The cases are
+// statusFromTasks returns the status of a service according to its tasks, ignoring the status of its update. The cases are
 // ordered from the worst condition to the best, and the first that applies decides.
-func (s State) byTasks(live *swarm.Service, t tally, mustAnswer bool) serviceStatus {
-	// current are the running tasks that have the service's present spec.
+func (s State) statusFromTasks(live *swarm.Service, t taskGroups, mustListen bool) serviceStatus {
 	wanted := s.wantedTasks(live)
+	// current are the running tasks that have the service's present spec.
 	current := slices.DeleteFunc(slices.Clone(t.running), func(t Task) bool { return !t.UpToDate })
 	count := fmt.Sprintf("%d/%d running", len(current), max(wanted, uint64(len(current))))
 	if old := len(t.running) - len(current); old > 0 {
 		count = fmt.Sprintf("%d/%d updated, %d as before", len(current), wanted, old)
 	}
 	lacksTasks := uint64(len(current)+len(t.completed)) < wanted
-	lostSlot := lacksTasks && len(t.givenUp) > 0 // a task has died, and has no replacement
-	readiness := byReadiness(slices.Concat(t.pending, current), mustAnswer)
+	lostSlot := lacksTasks && len(t.unreplaced) > 0 // a task has died, and has no replacement
+	readiness := byReadiness(slices.Concat(t.pending, current), mustListen)
 	unplaceable := withReason(t.pending, object.ReasonUnplaceable)
 	delayed := withReason(t.pending, object.ReasonDelayed)
 	held := withReason(t.pending, object.ReasonHeld)
@@ -227,23 +233,23 @@ func (s State) byTasks(live *swarm.Service, t tally, mustAnswer bool) serviceSta
 	jobRunning := live.JobStatus != nil && len(current) > 0
 	unfinished := lacksTasks || jobRunning
 	switch {
-	case lostSlot && t.givenUp[0].isNeverRestarted():
-		return blame(failed, "failed", t.givenUp)
+	case lostSlot && t.unreplaced[0].isNeverRestarted():
+		return failureStatus(failed, "failed", t.unreplaced)
 	case len(t.crashed) >= crashLimit && (unfinished || len(readiness[ready.NotServing]) > 0):
-		return blame(failing, "keeps failing", t.crashed)
+		return failureStatus(failing, "keeps failing", t.crashed)
 	case lostSlot:
 		// This is not final, because the swarm may be about to replace the task.
-		return blame(failing, "failed", t.givenUp)
+		return failureStatus(failing, "failed", t.unreplaced)
 	case len(readiness[ready.Failing]) > 0:
-		return blame(failing, "unhealthy", readiness[ready.Failing])
+		return failureStatus(failing, "unhealthy", readiness[ready.Failing])
 	case len(unplaceable) > 0:
 		return serviceStatus{condition: failing, state: "pending: " + unplaceable[0].Status.Err}
 	case len(readiness[ready.NotServing]) > 0:
-		return notServing(readiness[ready.NotServing][0])
+		return notServingStatus(readiness[ready.NotServing][0])
 	case len(held) > 0:
 		return serviceStatus{condition: waiting, state: held[0].Status.Err}
 	case len(delayed) > 0:
-		return serviceStatus{condition: starting, state: "pending: " + delayed[0].Status.Err, isHeldUp: true}
+		return serviceStatus{condition: starting, state: "pending: " + delayed[0].Status.Err, isDelayed: true}
 	case isStarting || unfinished:
 		return serviceStatus{condition: starting, state: count}
 	case len(current) == 0 && len(t.completed) > 0:

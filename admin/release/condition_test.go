@@ -31,7 +31,7 @@ func TestStandingOf_TellsFailingFromStarting(t *testing.T) {
 		{tasks: []string{"pending unplaceable"}, condition: failing, state: "pending: error of t0"},
 		{tasks: []string{"pending delayed"}, condition: starting, state: "pending: error of t0"},
 		{tasks: []string{"running unhealthy"}, condition: failing, state: "unhealthy: error of t0"},
-		{tasks: []string{"old running", "starting not-serving"}, condition: silent, state: "does not serve: error of t1"},
+		{tasks: []string{"old running", "starting not-serving"}, condition: notServing, state: "does not serve: error of t1"},
 		{tasks: []string{"failed", "ready"}, update: swarm.UpdateStatePaused, condition: failed, state: "its update is paused: error of t0"},
 		{tasks: []string{"failed", "running"}, image: "1", update: swarm.UpdateStateRollbackCompleted, condition: failed, state: "rolled back: error of t0"},
 		{

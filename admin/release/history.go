@@ -17,8 +17,8 @@ import (
 // Kept is how many releases of a stack the swarm keeps.
 const Kept = 10
 
-// LastOfFile returns the newest release that is not merely recorded, and so has its services from its file. If none is
-// kept, it returns the oldest, and nil for an empty history.
+// LastOfFile returns the newest release that is not a recorded one, so its services come from its Compose file. If all
+// releases are recorded ones, it returns the oldest. It returns nil for an empty history.
 func LastOfFile(history []*object.Release) (last *object.Release) {
 	for _, r := range history {
 		if last == nil || !r.IsRecorded() {
@@ -40,15 +40,17 @@ func Repeats(last, next *object.Release) bool {
 			return cmp.Or(lastStep, &object.ReleaseStep{Action: object.StepLeave}).Action != step.Action
 		}
 		hadSpec := lastStep != nil && lastStep.Spec != nil
-		return !hadSpec || !same(*lastStep.Spec, *step.Spec)
+		return !hadSpec || !sameSpec(*lastStep.Spec, *step.Spec)
 	})
 }
 
-// Joins reports whether a release that [Repeats] the last one has nothing to add to it.
-func Joins(last, next *object.Release) bool {
-	goesElsewhere := next.IsRollback() && next.Origin != cmp.Or(last.Origin, last.Number)
+// CanMerge reports whether next, which [Repeats] the last release, can be merged into it instead of becoming a new
+// release. For that, last must have succeeded or still be deploying, and next must need no request beyond those that
+// last has yet to send.
+func CanMerge(last, next *object.Release) bool {
+	hasOtherOrigin := next.IsRollback() && next.Origin != cmp.Or(last.Origin, last.Number)
 	switch {
-	case last.IsRecorded(), goesElsewhere:
+	case last.IsRecorded(), hasOtherOrigin:
 		return false
 	case last.Outcome == object.Succeeded:
 		return allSent(next)
@@ -68,8 +70,8 @@ func Previous(history []*object.Release, now State) *object.Release {
 	return target
 }
 
-// RollbackTarget is [Previous], and also says why the swarm cannot be sure that target is the last good deploy. If it is
-// sure, doubt is empty.
+// RollbackTarget returns the same release as [Previous]. If that may not be the last good deploy, doubt gives the
+// reason, and the user should choose a release explicitly.
 func RollbackTarget(now State) (target *object.Release, doubt string) {
 	if len(now.History) == 0 {
 		return nil, ""
@@ -79,13 +81,15 @@ func RollbackTarget(now State) (target *object.Release, doubt string) {
 	var origin uint64
 	switch {
 	case len(now.unrecorded(present)) > 0:
+		// The services were changed after the present release, so that release may itself be the target.
 		target = lastGood(now.History)
 	case isUnfinishedRollback:
-		target = aimOf(present, now.History)
+		// Retry that rollback instead of going further back.
+		target = intendedTarget(present, now.History)
 	case present.Outcome == object.Failed:
 		target = lastGood(now.History)
 	default:
-		target, origin = now.stepBack(present)
+		target, origin = now.previousGood(present)
 	}
 	switch {
 	case target == nil:
@@ -109,23 +113,27 @@ func lastGood(history []*object.Release) *object.Release {
 	return nil
 }
 
-// stepBack returns the last good release before the present services, or nil. A rollback counts as the release that it
-// has returned to, also once a deploy has repeated it: the next one must not go forward to what the user has left.
-// origin is the number of that release, or 0 if no rollback has brought the present services.
-func (s State) stepBack(present *object.Release) (target *object.Release, origin uint64) {
+// previousGood returns the last good release whose services differ from the present ones, or nil.
+//
+// A rollback takes the position of the release that it returned to. For example, after deploys 1, 2 and 3 and a
+// rollback to 2, the next rollback must go to 1, and not forward to 3, which the user has just abandoned. This also
+// holds if a deploy has since repeated the rollback's specs. origin is the number of the release that was returned to,
+// or 0 if the present services do not come from a rollback.
+func (s State) previousGood(present *object.Release) (target *object.Release, origin uint64) {
 	origin = present.Origin
-	newest := present.Number // that can be the target
+	newest := present.Number // the highest number that the target may have
 	for _, r := range slices.Backward(s.History) {
 		if r.Number >= cmp.Or(origin, present.Number) {
 			continue
 		}
 		isSame := s.sameDeploy(r, present)
 		switch {
-		case isSame && hasReturned(r):
+		case isSame && isCompletedRollback(r):
 			origin = r.Origin
 		case isSame:
-			// A rollback that got half way has still to reach its aim. If the release before it is the same too,
-			// it got nowhere, and has left nothing.
+			// r has the same specs as the present release. If r is an unfinished rollback, its origin has not been
+			// reached yet, and so is still a valid target. If the release before r has the same specs too, the rollback
+			// changed nothing, and the next iteration resets the limit.
 			newest = cmp.Or(r.Origin, r.Number)
 		case r.Outcome == object.Succeeded && r.Number <= newest:
 			return r, origin
@@ -134,16 +142,16 @@ func (s State) stepBack(present *object.Release) (target *object.Release, origin
 	return nil, origin
 }
 
-// hasReturned reports whether a release is a rollback that has brought back all specs of its origin. A record of what
-// a failed rollback has left has that origin too.
-func hasReturned(r *object.Release) bool {
+// isCompletedRollback reports whether a release is a rollback that has restored all specs of its origin. Recorded
+// releases are excluded, because the record of what a failed rollback left running also has an origin.
+func isCompletedRollback(r *object.Release) bool {
 	return r.IsRollback() && r.Outcome == object.Succeeded && !r.IsRecorded()
 }
 
-// aimOf returns a release with the specs that a rollback is to bring back, or nil.
-func aimOf(rollback *object.Release, history []*object.Release) *object.Release {
+// intendedTarget returns a release with the specs that a rollback was meant to restore, or nil if none is kept.
+func intendedTarget(rollback *object.Release, history []*object.Release) *object.Release {
 	for _, r := range slices.Backward(history) {
-		hasReturnedThere := r.Origin == rollback.Origin && hasReturned(r)
+		hasReturnedThere := r.Origin == rollback.Origin && isCompletedRollback(r)
 		if r.Number == rollback.Origin || hasReturnedThere {
 			return r
 		}
@@ -158,9 +166,9 @@ func (s State) sameDeploy(target, present *object.Release) bool {
 			return true
 		}
 		old, now := s.restored(target, spec.Name), s.restored(present, spec.Name)
-		return !same(withoutOldPages(old, now.Labels), now)
+		return !sameSpec(withoutOldPages(old, now.Labels), now)
 	}
-	isPruned := func(step object.ReleaseStep) bool { // a service that ran on beside the file of the target
+	isPruned := func(step object.ReleaseStep) bool { // it ran at the target's time without being in its file, and was removed since
 		later := present.Step(step.Name)
 		removedLater := later != nil && later.Action == object.StepRemove
 		return step.Action == object.StepLeave && removedLater
@@ -169,7 +177,8 @@ func (s State) sameDeploy(target, present *object.Release) bool {
 	return sameServices && !slices.ContainsFunc(present.Specs(), differs)
 }
 
-// missingVersions names a service that has run versions since the present release that no release has recorded, or returns "".
+// missingVersions checks whether a service has run versions since the present release that are in no release, so that a
+// rollback would skip them. It returns a message that names the service, or "".
 func (s State) missingVersions(present *object.Release) string {
 	for _, live := range s.unrecorded(present) {
 		// Only the spec before the present one is known. If that is the release's, nothing has run in between.
@@ -183,7 +192,7 @@ func (s State) missingVersions(present *object.Release) string {
 
 // whyNotGood names a service that failed after its release had succeeded, or returns "".
 func whyNotGood(r *object.Release) string {
-	for _, step := range judged(r) {
+	for _, step := range decidingSteps(r) {
 		if step.Fails {
 			return fmt.Sprintf("service %s was crashing at the end of release %d", step.Name, r.Number)
 		}
@@ -191,8 +200,8 @@ func whyNotGood(r *object.Release) string {
 	return ""
 }
 
-// skipsExpired reports whether the way back from a rollback's origin leads past expired releases, to a deploy that
-// [Expired] has spared for an earlier rollback.
+// skipsExpired reports whether releases between target and origin have expired, and target is only still there because
+// [Expired] kept it for an earlier rollback. target is then not the release just before origin, which the user expects.
 func (s State) skipsExpired(target *object.Release, origin uint64) bool {
 	i := slices.Index(s.History, target)
 	if isSpared := i < len(s.History)-Kept; !isSpared {
@@ -208,7 +217,7 @@ func (s State) skipsExpired(target *object.Release, origin uint64) bool {
 	return missing < origin && slices.ContainsFunc(s.History, returnedThere)
 }
 
-// deploysOf returns the deploy of each service of a release, or nil for one that is unknown.
+// deploysOf calls [State.deployOf] for each service of a release. An element is nil if that deploy is unknown.
 func (s State) deploysOf(r *object.Release) (deploys []*object.Release) {
 	for _, spec := range r.Specs() {
 		deploys = append(deploys, s.deployOf(r, spec.Name))
@@ -216,8 +225,8 @@ func (s State) deploysOf(r *object.Release) (deploys []*object.Release) {
 	return deploys
 }
 
-// Whole returns a copy of r with specs for the services that r left running although its file lacked them.
-// Each gets its step from the newest earlier release that has a spec for it, if there is one.
+// Whole returns a copy of r that also has specs for the services which kept running although they were not in r's
+// Compose file. Each of them gets its step from the newest earlier release that has a spec for it, if there is one.
 func Whole(r *object.Release, history []*object.Release) *object.Release {
 	whole := *r
 	whole.Steps = slices.Clone(r.Steps)
@@ -235,10 +244,13 @@ func Whole(r *object.Release, history []*object.Release) *object.Release {
 	return &whole
 }
 
-// Expired returns the releases to delete so that [Kept] remain. Failed retries go first, so that a deploy or rollback that is
-// repeated in a loop does not push out the releases that differ. Then the oldest go. The default target of a rollback
-// never expires, however many releases have failed since. Nor does a deploy to which a kept release has returned: only
-// it tells the file's replicas and secrets from what users had changed by the time of that rollback.
+// Expired returns the releases to delete so that about [Kept] remain. Failed retries are deleted first, so that a
+// deploy or rollback that is repeated in a loop does not push out the releases that differ. The oldest are deleted
+// next.
+//
+// Two kinds of releases never expire. One is the default target of a rollback, however many releases have failed since.
+// The other is a deploy to which a kept release has rolled back: only that deploy shows which replicas and secrets came
+// from the Compose file, and which a user had changed by the time of the rollback.
 func Expired(history []*object.Release) []*object.Release {
 	if len(history) <= Kept {
 		return nil
@@ -248,7 +260,8 @@ func Expired(history []*object.Release) []*object.Release {
 	for i, r := range history {
 		isFailedRetry := r.Retry && r.Outcome == object.Failed
 		isNewest := i == len(history)-1
-		if isFailedRetry && !isNewest || isEarlierAttempt(r, history[i+1:]) {
+		isOldFailedRetry := isFailedRetry && !isNewest
+		if isOldFailedRetry || isEarlierAttempt(r, history[i+1:]) {
 			failedRetries = append(failedRetries, r)
 		} else {
 			others = append(others, r)
@@ -264,10 +277,10 @@ func Expired(history []*object.Release) []*object.Release {
 	return slices.DeleteFunc(old, func(r *object.Release) bool { return slices.Contains(needed, r) })
 }
 
-// isEarlierAttempt reports whether r belongs to a failed rollback that was typed again. Each attempt takes two releases: the
-// rollback, and the record of what it left running. later are the releases after r.
+// isEarlierAttempt reports whether r belongs to a failed rollback that the user has retried. Each attempt adds two
+// releases: the rollback, and the record of what it left running. later are the releases after r.
 func isEarlierAttempt(r *object.Release, later []*object.Release) bool {
-	isAttempt := r.IsRollback() && !hasReturned(r)
+	isAttempt := r.IsRollback() && !isCompletedRollback(r)
 	return isAttempt && len(later) >= 2 && later[0].Origin == r.Origin && later[1].Origin == r.Origin
 }
 

@@ -11,12 +11,13 @@ import (
 	"skep/store/object/ready"
 )
 
-// A migration that is cut halfway can leave a database that only a person can mend. Updating or removing its job would
-// cut it, and so would restarting the database. A release therefore sends nothing while the migration of an earlier
-// one runs.
+// An interrupted schema migration can leave a database in a state that needs manual repair. Updating or removing the
+// migration's job would interrupt it, and so would restarting the database. A release therefore sends no step while a
+// migration from an earlier release is running. This file detects such migrations.
 
-// actsAsJob reports whether a service is used like a job without being declared as one: it has no ports and is never
-// restarted, and its last task to end without a failure did so by itself. A server's task is stopped instead.
+// actsAsJob reports whether a service is used like a job without being declared as one. It has no ports and is never
+// restarted, and of its tasks that did not fail, the last one to finish exited by itself. The task of a server would
+// have been stopped instead.
 func (s State) actsAsJob(live *swarm.Service) bool {
 	isOneShotService := live.JobStatus == nil && runsOnce(live.Spec)
 	if !isOneShotService || hasPorts(&live.Spec) {
@@ -27,24 +28,27 @@ func (s State) actsAsJob(live *swarm.Service) bool {
 	return last >= 0 && tasks[last].Status.State == swarm.TaskStateComplete
 }
 
-// Migrates reports whether a service runs a job without a schedule, or its pre-deploy command.
+// Migrates reports whether a service is running what may be a migration: a job without a schedule, or its pre-deploy
+// command.
 func (s State) Migrates(live *swarm.Service) bool {
 	isJob := isRunByRelease(live) || s.actsAsJob(live)
 	tasks := slices.DeleteFunc(s.tasksOf(live), func(t Task) bool { return !isJob && !t.PreDeploy })
-	t := tallyOf(live, tasks, 0)
-	// A node starts a task before the swarm hears of it, so one that is on its way counts. A job that keeps crashing
-	// always has such a task, though, and its fix would wait for ever.
+	t := groupTasks(live, tasks, 0)
+	// A node starts a task before the managers learn of it, so a task that is assigned and about to start counts as
+	// running. The exception is a job that keeps crashing: it always has such a task, and the deploy that fixes it
+	// would wait forever.
 	isRetry := live.JobStatus != nil && len(t.crashed) > 0
-	isOnItsWay := func(t Task) bool {
-		isFree := t.NodeID != "" && t.Reason == object.ReasonNone
-		isAboutToStart := isFree && !isRetry
+	isStarting := func(t Task) bool {
+		isAssigned := t.NodeID != "" && t.Reason == object.ReasonNone
+		isAboutToStart := isAssigned && !isRetry
 		return t.Status.State == swarm.TaskStateStarting || isAboutToStart
 	}
-	return len(t.running) > 0 || slices.ContainsFunc(t.pending, isOnItsWay)
+	return len(t.running) > 0 || slices.ContainsFunc(t.pending, isStarting)
 }
 
-// mayMigrateAtStart reports whether a task of a service may be running a migration in its entrypoint, and has time left
-// for that. This is a guess, so it only delays a release. Other clients, which cannot wait, are not refused for it.
+// mayMigrateAtStart reports whether a task of a service may be running a migration in its entrypoint, and is still
+// within its startup time limit. This is a guess, so it only delays a release. Requests from other clients, which
+// cannot wait, are not rejected because of it.
 func (s State) mayMigrateAtStart(live *swarm.Service, now time.Time) bool {
 	return slices.ContainsFunc(s.tasksOf(live), func(t Task) bool {
 		return !t.isStopping() && object.MayBeMigrating(t.Status) && now.Sub(t.Status.Timestamp) < ready.Limit(&live.Spec)
@@ -59,20 +63,22 @@ func (s State) awaitedMigration(r *object.Release, now time.Time) string {
 	for i := range r.Steps {
 		step := &r.Steps[i]
 		live := s.Service(step.Name)
-		if live == nil || !s.Migrates(live) && !s.mayMigrateAtStart(live, now) {
+		isMigrating := live != nil && (s.Migrates(live) || s.mayMigrateAtStart(live, now))
+		if !isMigrating {
 			continue
 		}
-		isOwn := step.Changes() && (step.Sent || s.hasArrived(step))
-		if !isOwn && concerns(r, live) {
+		// A migration that this release has started is handled by the order of the steps (see order.go).
+		isOwn := step.Changes() && (step.Sent || s.wasApplied(step))
+		if !isOwn && mayDisrupt(r, live) {
 			return step.Name
 		}
 	}
 	return ""
 }
 
-// concerns reports whether a release could harm what a service runs once. It cannot if that is an unchanged job which
-// no service waits for, and whose own dependencies stay as they are, such as a long export.
-func concerns(r *object.Release, live *swarm.Service) bool {
+// mayDisrupt reports whether a release could harm the running job or migration of a service. It cannot if that is an
+// unchanged job that no service waits for and whose own dependencies do not change, such as a long export.
+func mayDisrupt(r *object.Release, live *swarm.Service) bool {
 	name := live.Spec.Name
 	needs := append(waitsFor(r.Stack, &live.Spec), name)
 	isChanged := func(other object.ReleaseStep) bool { return other.Unsent() && slices.Contains(needs, other.Name) }
@@ -80,12 +86,12 @@ func concerns(r *object.Release, live *swarm.Service) bool {
 	return isMigration || slices.ContainsFunc(r.Steps, isChanged)
 }
 
-// awaiting returns the status of a service whose step waits for a migration. For a job, the wait has no time limit.
-func awaiting(r *object.Release, migration string) serviceStatus {
-	way := "deploy again with --stop-jobs"
+// migrationWaitStatus returns the status of a service whose step waits for a migration. For a job, the wait has no time limit.
+func migrationWaitStatus(r *object.Release, migration string) serviceStatus {
+	remedy := "deploy again with --stop-jobs"
 	if r.IsRollback() {
-		way = fmt.Sprintf("run 'skep stack rollback --stop-jobs %s'", r.Stack)
+		remedy = fmt.Sprintf("run 'skep stack rollback --stop-jobs %s'", r.Stack)
 	}
-	state := fmt.Sprintf("waits until the migration of %s has finished: to interrupt the migration, %s", migration, way)
-	return serviceStatus{condition: starting, state: state, jobRunning: true, isHeldUp: true}
+	state := fmt.Sprintf("waits until the migration of %s has finished: to interrupt the migration, %s", migration, remedy)
+	return serviceStatus{condition: starting, state: state, jobRunning: true, isDelayed: true}
 }

@@ -10,23 +10,23 @@ import (
 	"skep/store/object"
 )
 
-// An update that asks for a node which does not exist would stop the running tasks and start no new ones. This file
-// recognises such an update before it is sent, so that the release can wait instead.
+// If no node can run the new spec of a service, its update would stop the running tasks and start no new ones. This
+// file detects such an update before it is sent, so that the release can wait instead.
 
-// lacksNode returns why no node can run the new tasks of an update. It returns "" if a node can, or if the step would
-// stop no running task. The present load of the nodes is ignored: a full node may get room from the very task that is
-// replaced.
-func (s State) lacksNode(step *object.ReleaseStep) string {
+// whyUnschedulable returns why no node can run the new tasks of an update. It returns "" if a node can, or if the step
+// would stop no running task. The current load of the nodes is ignored, because the task that is replaced may itself
+// free the resources on a full node.
+func (s State) whyUnschedulable(step *object.ReleaseStep) string {
 	live := s.Service(step.Name)
 	updatesService := step.Action == object.StepUpdate && live != nil && live.JobStatus == nil
 	needsNode := updatesService && !object.ScaledToZero(step.Spec)
-	if !needsNode || s.fitting(step.Spec) > 0 {
+	if !needsNode || s.countEligibleNodes(step.Spec) > 0 {
 		return ""
 	}
 	if !slices.ContainsFunc(s.tasksOf(live), func(t Task) bool { return t.runs() }) {
 		return ""
 	}
-	t := normal(*step.Spec).TaskTemplate
+	t := normalized(*step.Spec).TaskTemplate
 	var needs []string
 	if len(t.Placement.Constraints) > 0 {
 		needs = append(needs, "meets its constraints ("+strings.Join(t.Placement.Constraints, ", ")+")")
@@ -40,12 +40,12 @@ func (s State) lacksNode(step *object.ReleaseStep) string {
 	if len(needs) == 0 {
 		needs = append(needs, "can run its image")
 	}
-	return "no active node " + and(needs)
+	return "no active node " + joinWithAnd(needs)
 }
 
-// fitting counts the nodes that would take a task of a spec if they had no others.
-func (s State) fitting(spec *swarm.ServiceSpec) (count uint64) {
-	t := normal(*spec).TaskTemplate
+// countEligibleNodes counts the nodes that could run a task of a spec if they had no other tasks.
+func (s State) countEligibleNodes(spec *swarm.ServiceSpec) (count uint64) {
+	t := normalized(*spec).TaskTemplate
 	constraints, _ := object.ParseConstraints(t.Placement.Constraints) // invalid constraints are refused elsewhere
 	for _, n := range s.Nodes {
 		takesTasks := n.Status.State == swarm.NodeStateReady && n.Spec.Availability == swarm.NodeAvailabilityActive
@@ -66,4 +66,4 @@ func (s State) fitting(spec *swarm.ServiceSpec) (count uint64) {
 	return count
 }
 
-func and(parts []string) string { return strings.Join(parts, " and ") }
+func joinWithAnd(parts []string) string { return strings.Join(parts, " and ") }

@@ -15,9 +15,11 @@ import (
 	"skep/store/object"
 )
 
-// Operating a service is not releasing it, yet both change its spec. This file splits a spec in two. Its operations
-// are the fields that scaling, a maintenance page and "secret update" change. All the rest is its code. A restart
-// changes neither: see [normal].
+// Between deploys, users scale services, turn maintenance pages on and off, and run "secret update". All of these
+// change a service's spec, but none is a deploy, and a rollback must not undo them.
+//
+// This file therefore splits a spec in two. Its "operations" are the fields that those three actions change. Everything
+// else is its "code". A forced restart changes neither: see [normalized].
 
 // operations are the fields of a spec that users change between releases.
 type operations struct {
@@ -53,17 +55,18 @@ func isMaintenance(spec *swarm.ServiceSpec, label string) bool {
 	return found && strings.HasPrefix(route, labelspec.HTTPPrefix) && spec.Labels[route+"host"] != ""
 }
 
-// with returns o with the changes that lead from one set of operations to another.
-func (o operations) with(from, to operations) operations {
+// merge returns o with the differences between from and to applied to it, like a three-way merge.
+func (o operations) merge(from, to operations) operations {
 	if !reflect.DeepEqual(from.mode, to.mode) {
 		o.mode = to.mode
 	}
-	o.maintenance = withChanges(o.maintenance, from.maintenance, to.maintenance)
-	o.secrets = withChanges(o.secrets, from.secrets, to.secrets)
+	o.maintenance = applyChanges(o.maintenance, from.maintenance, to.maintenance)
+	o.secrets = applyChanges(o.secrets, from.secrets, to.secrets)
 	return o
 }
 
-func withChanges(values, from, to map[string]string) map[string]string {
+// applyChanges returns a copy of values in which each key that differs between from and to is set or deleted as in to.
+func applyChanges(values, from, to map[string]string) map[string]string {
 	changed := map[string]string{}
 	for key, value := range values {
 		if from[key] == to[key] {
@@ -78,7 +81,8 @@ func withChanges(values, from, to map[string]string) map[string]string {
 	return changed
 }
 
-// appliedTo returns a copy of spec with these operations, as far as it has their routes and secrets.
+// appliedTo returns a copy of spec with these operations. Those for a route, a secret or a mode that spec does not have
+// are skipped.
 func (o operations) appliedTo(spec swarm.ServiceSpec) swarm.ServiceSpec {
 	spec = object.Copy(spec)
 	own := operationsOf(&spec)
@@ -102,17 +106,17 @@ func (o operations) appliedTo(spec swarm.ServiceSpec) swarm.ServiceSpec {
 }
 
 // sameCode reports whether two specs differ at most in their operations.
-func sameCode(a, b swarm.ServiceSpec) bool { return same(a, operationsOf(&a).appliedTo(b)) }
+func sameCode(a, b swarm.ServiceSpec) bool { return sameSpec(a, operationsOf(&a).appliedTo(b)) }
 
-// deployedIn returns the operations that a deploy has given a service of release r. A rollback, and a record of the
-// stack as it was found, also have what users had changed by then, so for them an earlier release has the answer.
-// ok is false if that is no longer kept. The result is then r's own.
+// deployedIn returns the operations that a service of release r was deployed with. The specs of a rollback, or of a
+// release from [AsFound], also include what users had changed by then, so for those the answer comes from an earlier
+// deploy. If that deploy has expired, ok is false and the result is taken from r itself.
 func (s State) deployedIn(r *object.Release, service string) (_ operations, ok bool) {
 	source := s.deployOf(r, service)
 	return operationsOf(specIn(cmp.Or(source, r), service)), source != nil
 }
 
-// deployOf returns the deploy from which release r has a service, or nil. That may be r itself.
+// deployOf returns the deploy from which release r has its spec of a service, or nil. That may be r itself.
 func (s State) deployOf(r *object.Release, service string) *object.Release {
 	for _, earlier := range slices.Backward(s.upTo(r)) {
 		isDeploy := !earlier.IsRollback() && earlier.By != ""
@@ -124,8 +128,9 @@ func (s State) deployOf(r *object.Release, service string) *object.Release {
 	return nil
 }
 
-// deployed returns the operations that a service got with its present code, in last or an earlier release. Whatever
-// differs from them is a user's doing. The zero value, from which everything differs, stands for an unknown deploy.
+// deployed returns the operations that a service was given when its current code was deployed, in last or an earlier
+// release. Any difference between them and the live spec was made by a user. If that deploy is unknown, the result is
+// the zero value, so that all live operations count as a user's changes.
 func (s State) deployed(last *object.Release, live *swarm.Service) (_ operations, ok bool) {
 	if source := s.sourceOf(last, live); source != nil {
 		if o, isKept := s.deployedIn(source, live.Spec.Name); isKept {
@@ -139,13 +144,13 @@ func (s State) deployed(last *object.Release, live *swarm.Service) (_ operations
 // that time.
 func (s State) restored(r *object.Release, service string) swarm.ServiceSpec {
 	deployed, _ := s.deployedIn(r, service)
-	deployed.secrets = nil // those of r are newer
-	return s.withArrivedFiles(r, deployed.appliedTo(*specIn(r, service)))
+	deployed.secrets = nil // keep the secret versions of r, which are newer
+	return s.withAppliedVersions(r, deployed.appliedTo(*specIn(r, service)))
 }
 
-// withOperations is [State.asOperated], with a note if the service keeps another number of replicas than the release had.
+// withOperations is [State.withUserChanges], with a note if the service keeps another number of replicas than the release had.
 func (p *planner) withOperations(earlier swarm.ServiceSpec) swarm.ServiceSpec {
-	spec := p.now.asOperated(p.last, earlier)
+	spec := p.now.withUserChanges(p.last, earlier)
 	before, after := operationsOf(&earlier).mode.Replicated, operationsOf(&spec).mode.Replicated
 	if before != nil && after != nil && *before.Replicas != *after.Replicas {
 		p.Notes = append(p.Notes, fmt.Sprintf("%s stays scaled to %d. To undo that too, run 'skep service scale %[1]s=%[3]d'", spec.Name, *after.Replicas, *before.Replicas))
@@ -153,19 +158,20 @@ func (p *planner) withOperations(earlier swarm.ServiceSpec) swarm.ServiceSpec {
 	return spec
 }
 
-// asOperated returns the spec of an earlier release with what users have done to its service since the last deploy.
-func (s State) asOperated(last *object.Release, spec swarm.ServiceSpec) swarm.ServiceSpec {
+// withUserChanges returns the spec of an earlier release, with the changes that users have made to the service's
+// operations since its last deploy.
+func (s State) withUserChanges(last *object.Release, spec swarm.ServiceSpec) swarm.ServiceSpec {
 	live := s.Service(spec.Name)
 	if live == nil {
 		return withoutOldPages(spec, nil)
 	}
 	deployed, _ := s.deployed(last, live)
-	operated := operationsOf(&spec).with(deployed, operationsOf(&live.Spec))
+	operated := operationsOf(&spec).merge(deployed, operationsOf(&live.Spec))
 	return withoutOldPages(operated.appliedTo(spec), live.Spec.Labels)
 }
 
-// withoutOldPages returns a copy of spec whose maintenance pages are as in the present labels. A page that is down
-// stays down, even if a file had put it up.
+// withoutOldPages returns a copy of spec that turns on no maintenance page unless the present labels do. A rollback
+// must not bring back a maintenance page that has been turned off, even if the earlier Compose file had turned it on.
 func withoutOldPages(spec swarm.ServiceSpec, present map[string]string) swarm.ServiceSpec {
 	o := operationsOf(&spec)
 	for label, value := range o.maintenance {
@@ -179,7 +185,8 @@ func withoutOldPages(spec swarm.ServiceSpec, present map[string]string) swarm.Se
 	return o.appliedTo(spec)
 }
 
-// undoneBy names what users have done to a service since its last deploy, and a deploy of spec takes back.
+// undoneBy describes the changes that users have made to a service since its last deploy, and that a deploy of spec
+// would undo.
 func (s State) undoneBy(last *object.Release, live *swarm.Service, spec *swarm.ServiceSpec) (undone []string) {
 	deployed, ok := s.deployed(last, live)
 	if !ok {
@@ -195,7 +202,8 @@ func (s State) undoneBy(last *object.Release, live *swarm.Service, spec *swarm.S
 	for _, name := range slices.Sorted(maps.Keys(present.secrets)) {
 		nextID, stays := next.secrets[name]
 		getsOtherData := stays && nextID != present.secrets[name]
-		// An older manager updates a secret only in the services, and so the release still has the one before.
+		// With an older manager, "secret update" changes only the services, so the release still has the previous
+		// version of the secret.
 		isAhead := last.Outcome == object.Succeeded && present.secrets[name] != deployed.secrets[name] && !s.Rotated[deployed.secrets[name]]
 		isRotated := s.Rotated[present.secrets[name]] || isAhead
 		if getsOtherData && isRotated {
@@ -205,7 +213,8 @@ func (s State) undoneBy(last *object.Release, live *swarm.Service, spec *swarm.S
 	return undone
 }
 
-// WithSecret returns a copy of r whose services have the version id of a secret, or nil if none has another.
+// WithSecret returns a copy of r in which all services use version id of the named secret. It returns nil if that
+// changes nothing.
 func WithSecret(r *object.Release, name, id string) (changed *object.Release) {
 	r = object.Copy(r)
 	for _, spec := range r.Specs() {

@@ -11,7 +11,7 @@ import (
 )
 
 // The steps of a release cannot all be sent at once: an application must not be updated before its migration has run.
-// This file decides, from one look at the stack, which steps can be sent now (are "due"), and which service each
+// This file decides, from one snapshot of the stack, which steps can be sent now (are "due"), and which service each
 // other step waits for. The steps are sorted with dependencies first, so a single pass is enough.
 
 // evaluate returns the status of each service of a release, by name, and the steps to send now, in order.
@@ -21,8 +21,8 @@ func (s State) evaluate(r *object.Release, now time.Time) (statuses map[string]s
 	// only a part of the release.
 	unplaceable := ""
 	for i := range r.Steps {
-		if step := &r.Steps[i]; step.Unsent() && !s.hasArrived(step) {
-			if why := s.lacksNode(step); why != "" {
+		if step := &r.Steps[i]; step.Unsent() && !s.wasApplied(step) {
+			if why := s.whyUnschedulable(step); why != "" {
 				unplaceable = step.Name
 				statuses[step.Name] = serviceStatus{condition: failing, state: "waits for a node: " + why}
 			}
@@ -42,7 +42,7 @@ func (s State) evaluate(r *object.Release, now time.Time) (statuses map[string]s
 		case !step.Unsent():
 			statuses[step.Name] = s.statusOf(r, step)
 		case migration != "":
-			statuses[step.Name] = awaiting(r, migration)
+			statuses[step.Name] = migrationWaitStatus(r, migration)
 		case unplaceable != "":
 			statuses[step.Name] = serviceStatus{condition: waiting, state: "waits for " + unplaceable}
 		case blocker != "":
@@ -77,16 +77,16 @@ func (s State) blockerOf(r *object.Release, step *object.ReleaseStep, statuses m
 			// The step needs something, such as a port, that the other service still has. If the removal
 			// waits for a dependency of this step, that dependency tells the user more.
 			const mustRun = true
-			return cmp.Or(awaited(r, step.Spec, mustRun, statuses, due), other.Name)
+			return cmp.Or(unreadyDependency(r, step.Spec, mustRun, statuses, due), other.Name)
 		}
 	}
 	mustRun := step.Action == object.StepUpdate && !r.AtOnce
-	return cmp.Or(awaited(r, step.Spec, mustRun, statuses, due), s.migrationInFolder(r, step))
+	return cmp.Or(unreadyDependency(r, step.Spec, mustRun, statuses, due), s.migrationInFolder(r, step))
 }
 
-// awaited returns the first dependency of a spec that is not ready, or "". A dependency is ready once its
+// unreadyDependency returns the first dependency of a spec that is not ready, or "". A dependency is ready once its
 // step is sent or due. With mustRun, it must also have settled.
-func awaited(r *object.Release, spec *swarm.ServiceSpec, mustRun bool, statuses map[string]serviceStatus, due []*object.ReleaseStep) string {
+func unreadyDependency(r *object.Release, spec *swarm.ServiceSpec, mustRun bool, statuses map[string]serviceStatus, due []*object.ReleaseStep) string {
 	for _, name := range waitsFor(r.Stack, spec) {
 		status, isEarlier := statuses[name]
 		dependency := r.Step(name)
@@ -117,14 +117,14 @@ func dependentsOf(r *object.Release, service string) (steps []*object.ReleaseSte
 	return steps
 }
 
-// hasArrived reports whether the swarm has taken a step's request, although the step is not marked as sent.
+// wasApplied reports whether the swarm has already applied a step's request, although the step is not marked as sent.
 // That happens if the reply is lost, or if the leader changes before it has stored the mark.
-func (s State) hasArrived(step *object.ReleaseStep) bool {
+func (s State) wasApplied(step *object.ReleaseStep) bool {
 	live := s.Service(step.Name)
 	switch {
 	case step.Action == object.StepRemove:
 		return live == nil
-	case live == nil, !same(live.Spec, *step.Spec):
+	case live == nil, !sameSpec(live.Spec, *step.Spec):
 		return false
 	case step.Run != 0 && live.JobStatus != nil:
 		// A job may be run again with an unchanged spec, so only its iteration shows the request.

@@ -22,7 +22,7 @@ import (
 // Wanted describes the services that a stack should have.
 type Wanted struct {
 	Stack string
-	// Services have their images pinned, and name their networks by name.
+	// Services have their images pinned to digests, and refer to networks by name instead of ID.
 	Services []swarm.ServiceSpec
 	// Prune removes the stack's other services.
 	Prune bool
@@ -30,12 +30,12 @@ type Wanted struct {
 	Inactive []string
 	// Unset are variables that the file uses, and that have no value.
 	Unset []string
-	// Unpinned marks the check before a deploy, whose images are not built or looked up yet. A service that seems
-	// unchanged may then still get a new image.
+	// Unpinned is set for the dry run before a deploy, when the images are not built or resolved yet. A service that
+	// seems unchanged may then still get a new image.
 	Unpinned bool
-	// StopJobs ends the migrations that are running.
+	// StopJobs interrupts running migrations instead of waiting for them.
 	StopJobs bool
-	// BackTo is set for a rollback. It takes the place of Services and Prune.
+	// BackTo is the release to roll back to, or nil for a deploy. If it is set, Services and Prune are not used.
 	BackTo *object.Release
 }
 
@@ -47,7 +47,7 @@ type Planned struct {
 	Changes map[string][]api.StackChange
 	// Notes tell the user about choices that Skep has made, and Warnings about possible mistakes.
 	Notes, Warnings []string
-	// Advice has those of the warnings that would be the same at every deploy of this file.
+	// Advice is the subset of Warnings that would be the same at every deploy of this file.
 	Advice []string
 	// Updates is the stack's next [object.Decisions.Updates].
 	Updates map[string]object.UpdateDefaults
@@ -97,7 +97,7 @@ func (p *planner) specs() (specs []swarm.ServiceSpec) {
 		p.Release.AtOnce = true // these services have run together before
 		for i := range back.Steps {
 			if old := &back.Steps[i]; old.Spec != nil {
-				specs = append(specs, p.withPresentData(p.withOperations(p.withoutRun(old))))
+				specs = append(specs, p.withCurrentData(p.withOperations(p.rollbackSpec(old))))
 			}
 		}
 		return specs
@@ -124,6 +124,7 @@ func (p *planner) addOthers(wanted []swarm.ServiceSpec) (removed []string) {
 					"To remove it, run 'skep service rm %[1]s'", step.Name)
 			}
 		case !isRollback && p.want.Prune, isRollback && p.wasAddedByFile(step.Name):
+			// Either the user has asked for --prune, or the rollback undoes the deploy that added the service.
 			removed = append(removed, step.Name)
 			continue
 		case !isRollback:
@@ -156,8 +157,8 @@ func (p *planner) add(spec swarm.ServiceSpec) {
 	if len(changes) == 0 {
 		step.Action = object.StepKeep
 	}
-	step.MustAnswer = p.mustAnswer(&spec)
-	if why := p.now.lacksNode(&step); why != "" {
+	step.MustAnswer = p.mustListen(&spec)
+	if why := p.now.whyUnschedulable(&step); why != "" {
 		p.warn("service %s: %s. The release waits for a node, and stops no task until then", step.Name, why)
 	}
 	p.Changes[step.Name] = changes
@@ -175,33 +176,36 @@ func (p *planner) changes(step *object.ReleaseStep, live *swarm.Service) []api.S
 	case isRunByRelease(live) && !isScheduled(step.Spec):
 		return p.jobChanges(step, live, changes)
 	case len(changes) == 0 && isPaused:
-		// Sending the spec again resumes the update. The updater takes no good task while new ones fail.
-		return []api.StackChange{{Field: "Update", From: "paused", To: "resumed"}}
+		// Sending the same spec again resumes a paused update. That is safe, because the updater stops no working task
+		// while the new ones fail.
+		return []api.StackChange{{Field: "Update", From: "paused", To: "resumes"}}
 	}
 	return changes
 }
 
-// warnOfUndoing names the changes by hand that a service loses by returning to the file.
+// warnOfUndoing warns of the manual changes to a service that are lost when it is reset to match the Compose file.
 func (p *planner) warnOfUndoing(live *swarm.Service, spec *swarm.ServiceSpec) {
 	if undone := p.now.undoneBy(p.last, live, spec); len(undone) > 0 {
-		p.warn("service %s is reset to match the Compose file, which undoes %s", spec.Name, and(undone))
+		p.warn("service %s is reset to match the Compose file, which undoes %s", spec.Name, joinWithAnd(undone))
 	}
-	filed := LastOfFile(p.now.upTo(p.last))
-	if filed != nil && p.now.hasOtherCode(filed, live) {
-		p.warn("service %s was changed by other commands since release %d, and is now reset to match the Compose file", spec.Name, filed.Number)
+	lastDeploy := LastOfFile(p.now.upTo(p.last))
+	if lastDeploy != nil && p.now.hasOtherCode(lastDeploy, live) {
+		p.warn("service %s was changed by other commands since release %d, and is now reset to match the Compose file", spec.Name, lastDeploy.Number)
 	}
 }
 
-// markBystanders leaves the services out of the verdict that are as the last good release had them, so that they cannot
-// make a good release fail and be rolled back. A deploy that is repeated is judged by the same services as before.
+// markBystanders marks the unchanged services as bystanders, so that an unrelated broken service cannot make a good
+// release fail and be rolled back. An unchanged service still counts if the release that deployed it did not succeed. A
+// repeated deploy has the same bystanders as before.
 func (p *planner) markBystanders() {
 	isRepeated := Repeats(p.last, p.Release)
 	for i := range p.Release.Steps {
 		step := &p.Release.Steps[i]
 		switch {
-		case step.Action != object.StepKeep:
+		case step.Action != object.StepKeep: // only unchanged services are marked here
 		case p.last == nil:
-			// Without a history, any service may be one that the deploy before has left unfinished.
+			// There is no history. If this deploy changes nothing, it may be the retry of one that did not succeed, so
+			// all services count. Otherwise only the changed ones do.
 			step.Bystander = !allSent(p.Release)
 		case isRepeated:
 			step.Bystander = p.last.Step(step.Name).Bystander
@@ -216,9 +220,9 @@ func isUnproven(last *object.Release, service string) bool {
 	return specIn(last, service) != nil && last.Outcome != object.Succeeded && !last.Step(service).Bystander
 }
 
-// mustAnswer reports whether a service has to listen on one of its ports. One that has been running without, as with a
-// port for a debugger, may go on like that.
-func (p *planner) mustAnswer(spec *swarm.ServiceSpec) bool {
+// mustListen reports whether a service has to listen on one of its ports to count as running. A service that already
+// runs without listening, for example because its only port is for a debugger, may continue like that.
+func (p *planner) mustListen(spec *swarm.ServiceSpec) bool {
 	live := p.now.Service(spec.Name)
 	switch {
 	case p.want.BackTo != nil:
@@ -228,11 +232,11 @@ func (p *planner) mustAnswer(spec *swarm.ServiceSpec) bool {
 	case isUnproven(p.last, spec.Name):
 		return p.last.Step(spec.Name).MustAnswer
 	}
-	return !slices.ContainsFunc(p.now.tasksOf(live), Task.isDeaf)
+	return !slices.ContainsFunc(p.now.tasksOf(live), Task.servesNothing)
 }
 
-// warnOfVariables warns of variables that the last deploy had and this one lacks. The file's default would silently
-// replace such a value, which may be a password.
+// warnOfVariables warns of variables that were set for the last deploy and are unset now. The default in the Compose
+// file would silently replace such a value, which may be a password.
 func (p *planner) warnOfVariables() {
 	kept := p.now.Variables
 	if kept == nil {
@@ -254,6 +258,7 @@ func (p *planner) warn(format string, args ...any) {
 	p.Warnings = append(p.Warnings, fmt.Sprintf(format, args...))
 }
 
+// advise adds a warning that is also [Planned.Advice].
 func (p *planner) advise(format string, args ...any) {
 	p.warn(format, args...)
 	p.Advice = append(p.Advice, fmt.Sprintf(format, args...))
@@ -286,7 +291,7 @@ func inOrder(stack string, specs []swarm.ServiceSpec) (sorted []swarm.ServiceSpe
 // waitsFor returns the names that a service's dependencies may have in its stack. The label may give a name with or
 // without the stack's prefix, so both readings are returned.
 func waitsFor(stack string, spec *swarm.ServiceSpec) (names []string) {
-	after, _ := labelspec.List(spec.Labels[labelspec.After]) // the swarm refuses a wrong list
+	after, _ := labelspec.List(spec.Labels[labelspec.After]) // the swarm rejects an invalid list
 	for _, name := range after {
 		names = append(names, stack+"_"+name)
 		if strings.HasPrefix(name, stack+"_") {

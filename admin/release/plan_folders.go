@@ -13,12 +13,18 @@ import (
 	"skep/store/object"
 )
 
-// The volume of a project's folder gets a version of its files whenever a task that carries the version starts. So all
-// services that mount it must carry the same one, and a release only one that is meant to run.
+// A writable directory of a Compose project, such as ./app, is stored in a volume (called a "folder" here). Each deploy
+// uploads the directory's files as a version, and names that version in the spec of each service that mounts it. The
+// volume is updated to a version whenever a task with that version starts.
+//
+// Two rules follow, and this file enforces them. All services that mount a folder must have the same version, or each
+// task restart would switch the files back and forth. And a version must not be sent before it is meant to run, because
+// it reaches all of those services at once.
 
-// followers returns the services that keep running although the file lacks them, and that share a folder with a wanted
-// one. They get its version, or their next task would take the folder back. What runs once neither follows nor leads,
-// because the folder returns to the version of the other tasks when it ends.
+// followers returns new specs for the services that are not in the Compose file but keep running, and that share a
+// folder with a wanted service. They get the wanted version, or their next task would restore the old files. Services
+// that run once are ignored on both sides, because the folder returns to the version of the other tasks when they
+// finish.
 func (p *planner) followers(wanted []swarm.ServiceSpec) (specs []swarm.ServiceSpec) {
 	wanted = slices.DeleteFunc(slices.Clone(wanted), runsOnce)
 	for _, step := range p.Release.Steps {
@@ -26,10 +32,11 @@ func (p *planner) followers(wanted []swarm.ServiceSpec) (specs []swarm.ServiceSp
 		if step.Action != object.StepLeave || runsOnce(live.Spec) {
 			continue
 		}
-		spec, shares := object.Copy(live.Spec), false
+		spec := object.Copy(live.Spec)
+		shares := false
 		for volume := range versionsOf(&spec) {
 			if i := slices.IndexFunc(wanted, func(other swarm.ServiceSpec) bool { return versionsOf(&other)[volume] != "" }); i >= 0 {
-				takeVersion(&spec, &wanted[i], volume)
+				copyVersion(&spec, &wanted[i], volume)
 				shares = true
 			}
 		}
@@ -47,19 +54,21 @@ func runsOnce(spec swarm.ServiceSpec) bool {
 	return object.IsJob(spec.Mode) || neverRestarts
 }
 
-// addFollowers replaces the steps that leave the [planner.followers] alone. The release is not judged by them.
+// addFollowers replaces the "leave" step of each of the [planner.followers] with one that gives it its new spec. They
+// are bystanders, so they do not affect the outcome.
 func (p *planner) addFollowers(wanted []swarm.ServiceSpec) {
 	for _, spec := range p.followers(wanted) {
 		p.Release.Steps = slices.DeleteFunc(p.Release.Steps, func(step object.ReleaseStep) bool { return step.Name == spec.Name })
 		warnings := p.Warnings
 		p.add(spec)
-		p.Warnings = warnings // it returns to no file, so nothing that was done by hand is undone
+		p.Warnings = warnings // its spec is based on the live one, so the warnings about undoing manual changes do not apply
 		p.Release.Step(spec.Name).Bystander = true
 	}
 }
 
 // migrationInFolder returns the unfinished migration that shares a folder with the service of a step, or "". The step
-// waits for it even without depends_on, or its files would reach the services that do wait.
+// waits for it even without depends_on. Otherwise its task would put the new files into the folder while the services
+// that do wait still run the old code.
 func (s State) migrationInFolder(r *object.Release, step *object.ReleaseStep) string {
 	own := versionsOf(step.Spec)
 	mayHaveToWait := !r.AtOnce && s.hasOtherVersion(own)
@@ -110,7 +119,8 @@ func runsMigration(r *object.Release, step *object.ReleaseStep) bool {
 	return isAwaitedJob || step.Spec.Labels[labelspec.PreDeploy] != ""
 }
 
-// isNeededByMigration reports whether a step runs a migration, or one waits for its service, perhaps through others.
+// isNeededByMigration reports whether a step runs a migration, or a migration depends on its service, directly or
+// indirectly. Such a step must not wait for migrations.
 func isNeededByMigration(r *object.Release, step *object.ReleaseStep) bool {
 	found := []*object.ReleaseStep{step}
 	for i := 0; i < len(found); i++ {
@@ -123,15 +133,16 @@ func isNeededByMigration(r *object.Release, step *object.ReleaseStep) bool {
 	return false
 }
 
-// withArrivedFiles gives a spec of release r the versions that its folders really had then. A rollback must not bring
-// edits that were withheld, and so have never run.
-func (s State) withArrivedFiles(r *object.Release, spec swarm.ServiceSpec) swarm.ServiceSpec {
+// withAppliedVersions gives a spec of release r the versions that its folders really had at that time. If r could not
+// apply a version, for example because tasks had changed the same files, the one from the last good release before is
+// used. A rollback must not deploy files that have never run.
+func (s State) withAppliedVersions(r *object.Release, spec swarm.ServiceSpec) swarm.ServiceSpec {
 	for volume := range versionsOf(&spec) {
 		wasWithheld := false
 		for _, earlier := range slices.Backward(s.upTo(r)) {
 			ran := specIn(earlier, spec.Name)
 			hasRun := ran != nil && (earlier == r || earlier.Outcome == object.Succeeded)
-			if !hasRun || earlier.Step(spec.Name).Bystander { // nobody has asked about a bystander's folders
+			if !hasRun || earlier.Step(spec.Name).Bystander { // Unarrived does not cover the folders of bystanders
 				continue
 			}
 			if slices.Contains(earlier.Unarrived, volume) {
@@ -139,7 +150,7 @@ func (s State) withArrivedFiles(r *object.Release, spec swarm.ServiceSpec) swarm
 				continue
 			}
 			if wasWithheld {
-				takeVersion(&spec, ran, volume)
+				copyVersion(&spec, ran, volume)
 			}
 			break
 		}
@@ -147,8 +158,9 @@ func (s State) withArrivedFiles(r *object.Release, spec swarm.ServiceSpec) swarm
 	return spec
 }
 
-// takeVersion gives spec the label and the secrets with which another carries the folder of a volume, if it does.
-func takeVersion(spec, other *swarm.ServiceSpec, volume string) {
+// copyVersion gives spec the same version of a volume's folder as other, by copying the label and the secrets with the
+// files. It does nothing if other has no version of that folder.
+func copyVersion(spec, other *swarm.ServiceSpec, volume string) {
 	own, others := versionsOf(spec)[volume], versionsOf(other)[volume]
 	if others == "" || others == own {
 		return

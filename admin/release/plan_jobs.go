@@ -30,12 +30,13 @@ func workOf(spec swarm.ServiceSpec) string {
 	return digest(swarm.ServiceSpec{TaskTemplate: task, Mode: spec.Mode})
 }
 
-// hasDone reports whether a job's last run has done the work of a spec. A job that a rollback has changed counts as
-// having run with its old spec, so the next deploy of the newer one runs it again.
+// hasDone reports whether a job's last run has done the work of a spec. A job whose spec a rollback has changed without
+// running it counts as having run with that older spec, so the next deploy of the newer spec runs it again.
 func (p *planner) hasDone(job *swarm.Service, spec swarm.ServiceSpec) bool {
-	t := tallyOf(job, p.now.tasksOf(job), 0)
+	t := groupTasks(job, p.now.tasksOf(job), 0)
 	hasCompleted := len(t.completed) > 0 && uint64(len(t.completed)) >= p.now.wantedTasks(job)
-	// "secret update" leaves jobs alone, and catching up with it is no new work.
+	// "secret update" does not update jobs. If the job only gets such an updated secret now, that is no reason to run
+	// it.
 	rotated := operations{secrets: operationsOf(&spec).secrets}
 	maps.DeleteFunc(rotated.secrets, func(_, id string) bool { return !p.now.Rotated[id] })
 	isDone := hasCompleted || object.RunSkipped(job)
@@ -68,8 +69,8 @@ func (p *planner) jobChanges(step *object.ReleaseStep, live *swarm.Service, chan
 	return append(changes, api.StackChange{Field: "Job", To: "runs again"})
 }
 
-// warnOfUnseenFiles warns of each unchanged job that mounts a folder of a node, if a service that depends on the job
-// changes. The folder may hold new migrations, which the spec does not show. A job with the label JobInputs needs no
+// warnOfUnseenFiles warns of each unchanged job that bind-mounts a directory, if a service that depends on the job
+// changes. The directory may hold new migrations, which the spec does not show. A job with the label JobInputs needs no
 // warning, because that label is a checksum of those files.
 func (p *planner) warnOfUnseenFiles() {
 	if p.want.Unpinned {
@@ -96,7 +97,8 @@ func (p *planner) warnOfUnseenFiles() {
 // hasOtherData reports whether a service that a job waits for, such as its database, is new or gets other data.
 func (p *planner) hasOtherData(job *swarm.ServiceSpec) bool {
 	return slices.ContainsFunc(waitsFor(p.want.Stack, job), func(name string) bool {
-		other, live := p.Release.Step(name), p.now.Service(name)
+		other := p.Release.Step(name)
+		live := p.now.Service(name)
 		if other == nil || other.Spec == nil {
 			return false
 		}
@@ -104,22 +106,24 @@ func (p *planner) hasOtherData(job *swarm.ServiceSpec) bool {
 	})
 }
 
-// withoutRun returns the spec that a rollback gives a service, normally that of the earlier release. The
-// exception is a service that runs once and exits, but is not declared as a job: the earlier spec would make
-// it repeat the earlier work. It keeps its present spec, unless it still has tasks that start or run.
-func (p *planner) withoutRun(old *object.ReleaseStep) swarm.ServiceSpec {
-	live, restored := p.now.Service(old.Name), p.now.restored(p.want.BackTo, old.Name)
+// rollbackSpec returns the spec that a rollback gives a service, normally that of the earlier release. The exception is
+// a service that runs once and exits, but is not declared as a job: the earlier spec would make it repeat the earlier
+// work. It keeps its present spec, unless it still has tasks that start or run.
+func (p *planner) rollbackSpec(old *object.ReleaseStep) swarm.ServiceSpec {
+	live := p.now.Service(old.Name)
+	restored := p.now.restored(p.want.BackTo, old.Name)
 	runsAsService := live != nil && live.JobStatus == nil
-	if !runsAsService || same(live.Spec, *old.Spec) {
+	if !runsAsService || sameSpec(live.Spec, *old.Spec) {
 		return restored
 	}
-	// A long run outlasts its release, which then does not record its end.
+	// If a run takes longer than its release, that release does not record the completion, so earlier releases are
+	// checked too.
 	hasCompleted := func(r *object.Release) bool { return r.Step(old.Name) != nil && r.Step(old.Name).Completed }
 	isJob := p.now.actsAsJob(live) && slices.ContainsFunc(p.now.upTo(p.want.BackTo), hasCompleted)
 	if !isJob && !old.Completed {
 		return restored
 	}
-	if t := tallyOf(live, p.now.tasksOf(live), 0); !isJob && len(t.pending)+len(t.running) > 0 {
+	if t := groupTasks(live, p.now.tasksOf(live), 0); !isJob && len(t.pending)+len(t.running) > 0 {
 		p.warn("service %s has not finished, so it runs again with its spec from release %d", old.Name, p.want.BackTo.Number)
 		return restored
 	}

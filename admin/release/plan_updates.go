@@ -12,9 +12,9 @@ import (
 	"skep/store/object"
 )
 
-// By Docker's defaults an update stops a task before it starts the next one, and pauses if that fails, so a web site
-// is down during each deploy. This file gives sites safer defaults, where that can do no harm. They are also faster:
-// each old task stops while the next new one starts.
+// By Docker's defaults an update stops a task before it starts the next one, and pauses if that fails, so a web site is
+// down during each deploy. This file gives web services (see [isWebService]) safer defaults, start-first and automatic
+// rollback, where that can do no harm. They are also faster: each old task stops while the next new one starts.
 
 // withSafeUpdates returns a wanted spec with the settings for its updates.
 func (p *planner) withSafeUpdates(spec swarm.ServiceSpec) swarm.ServiceSpec {
@@ -23,20 +23,22 @@ func (p *planner) withSafeUpdates(spec swarm.ServiceSpec) swarm.ServiceSpec {
 	if live == nil || exposed == "" || live.Spec.Labels[labelspec.Expose] != "" {
 		return p.withUpdateDefaults(spec)
 	}
-	// Earlier versions have not set this label. It matters only to new tasks, so it is no reason to change a service.
+	// Older versions of Skep did not set this label. It matters only to new tasks, so it is added only if the service
+	// changes anyway.
 	delete(spec.Labels, labelspec.Expose)
 	spec = p.withUpdateDefaults(spec)
-	if !same(live.Spec, spec) {
+	if !sameSpec(live.Spec, spec) {
 		spec.Labels[labelspec.Expose] = exposed
 	}
 	return spec
 }
 
-// withUpdateDefaults returns a wanted spec with its defaults. They are decided when the service first is a site, and
-// stay when its port is no longer published: other services then are its clients.
+// withUpdateDefaults returns a wanted spec with its update defaults. They are decided when the service first becomes a
+// web service, and are kept if its port is later unpublished, because other services are then its clients.
 func (p *planner) withUpdateDefaults(spec swarm.ServiceSpec) swarm.ServiceSpec {
 	defaults, isDecided := p.now.updateDefaults(p.last, spec.Name)
-	if !takesDefaults(&spec) || !isSite(&spec) && !p.now.keepsDefaults(&spec) {
+	getsDefaults := acceptsDefaults(&spec) && (isWebService(&spec) || p.now.keepsDefaults(&spec))
+	if !getsDefaults {
 		return spec
 	}
 	if !isDecided {
@@ -60,38 +62,40 @@ func (p *planner) withUpdateDefaults(spec swarm.ServiceSpec) swarm.ServiceSpec {
 		if hasRoutes(&spec) {
 			has = " has a route"
 		}
-		p.Notes = append(p.Notes, spec.Name+has+" and writes to no mount, so an update "+and(news)+" (deploy.update_config changes that)")
+		p.Notes = append(p.Notes, spec.Name+has+" and writes to no mount, so an update "+joinWithAnd(news)+" (deploy.update_config changes that)")
 	}
 	return spec
 }
 
-// KeepSafeUpdates gives a spec that is sent through Docker's API the defaults that its stack has decided.
+// KeepSafeUpdates adds the stack's update defaults to a spec that is sent through Docker's API, so that a "docker stack
+// deploy" does not remove them.
 func KeepSafeUpdates(last *object.Release, now State, spec *swarm.ServiceSpec) {
 	defaults, isDecided := now.updateDefaults(last, spec.Name)
 	isServer := hasRoutes(spec) || hasReplicasBehindPort(spec) || now.keepsDefaults(spec)
-	if isDecided && isServer && takesDefaults(spec) {
+	if isDecided && isServer && acceptsDefaults(spec) {
 		now.applyDefaults(spec, defaults)
 	}
 }
 
-// keepsDefaults reports whether a service that is no site any more has had its defaults until now. One that has lost
-// them under an earlier version stays as it is.
+// keepsDefaults reports whether a service has had the defaults until now, and so keeps them even if it is no longer a
+// web service. A service that lost them under an older version of Skep does not get them back.
 func (s State) keepsDefaults(spec *swarm.ServiceSpec) bool {
 	live := s.Service(spec.Name)
 	if live == nil || live.Spec.UpdateConfig == nil {
 		return false
 	}
 	_, isStored := s.Updates[spec.Name]
-	return isStored || isSite(&live.Spec)
+	return isStored || isWebService(&live.Spec)
 }
 
-// updateDefaults returns the stored defaults of a service. A site that has stored none keeps the settings that it has.
+// updateDefaults returns the stored defaults of a service. If none are stored for an existing web service, its current
+// settings count as its defaults.
 func (s State) updateDefaults(last *object.Release, service string) (_ object.UpdateDefaults, isDecided bool) {
 	if stored, ok := s.Updates[service]; ok {
 		return stored, true
 	}
 	live := s.Service(service)
-	if live == nil || !isSite(&live.Spec) {
+	if live == nil || !isWebService(&live.Spec) {
 		return object.UpdateDefaults{}, false
 	}
 	if released := specIn(last, service); released != nil && live.Spec.UpdateConfig == nil {
@@ -116,10 +120,10 @@ func settingsOf(spec *swarm.ServiceSpec) object.UpdateDefaults {
 	return object.UpdateDefaults{StartFirst: u.Order == swarm.UpdateOrderStartFirst, RollBack: u.FailureAction == swarm.UpdateFailureActionRollback}
 }
 
-// applyDefaults fills in the settings that a spec leaves open, if two of its tasks can run side by side, and returns
-// which those were.
+// applyDefaults fills in the update settings that a spec does not set, if two of its tasks can run side by side. It
+// returns which defaults it applied.
 func (s State) applyDefaults(spec *swarm.ServiceSpec, defaults object.UpdateDefaults) (applied object.UpdateDefaults) {
-	if !canOverlap(spec) || !s.hasRoomForTwo(spec) {
+	if !canOverlap(spec) || !s.fitsTwoTasks(spec) {
 		return applied
 	}
 	update := cmp.Or(spec.UpdateConfig, &swarm.UpdateConfig{Parallelism: 1})
@@ -134,24 +138,27 @@ func (s State) applyDefaults(spec *swarm.ServiceSpec, defaults object.UpdateDefa
 	if applied.RollBack {
 		update.FailureAction = swarm.UpdateFailureActionRollback
 		spec.UpdateConfig = update
-		// A crash that fails the release must also undo the update. That alone is no reason to change a service.
-		if live := s.Service(spec.Name); live == nil || !same(live.Spec, *spec) {
+		// The swarm must monitor the update for as long as the release does, so that a crash that fails the release
+		// also rolls the update back. This setting alone is no reason to update a service, so it is added only if the
+		// spec changes anyway.
+		if live := s.Service(spec.Name); live == nil || !sameSpec(live.Spec, *spec) {
 			update.Monitor = cmp.Or(update.Monitor, stableTime)
 		}
 	}
 	return applied
 }
 
-// isSite reports whether a service gets defaults. A port alone does not show that a program can run twice, but
-// several replicas do. In a Swarm stack file they are updated as by Docker.
-func isSite(spec *swarm.ServiceSpec) bool {
+// isWebService reports whether a service gets the update defaults: it has an HTTP route, or several replicas behind a
+// published port. A port alone does not show that two instances can run at once, but several replicas do. In a Swarm
+// stack file only a route counts, so that other services are updated as in Docker.
+func isWebService(spec *swarm.ServiceSpec) bool {
 	inProject := spec.Labels[labelspec.Compose] != ""
 	return hasRoutes(spec) || inProject && hasReplicasBehindPort(spec)
 }
 
-// takesDefaults reports whether a site's defaults apply to a spec. Without a route, an update_config has Docker's
-// meaning also in the settings that it leaves open.
-func takesDefaults(spec *swarm.ServiceSpec) bool {
+// acceptsDefaults reports whether a web service's defaults apply to a spec. If a service without a route has an
+// update_config, the settings that it omits keep Docker's defaults.
+func acceptsDefaults(spec *swarm.ServiceSpec) bool {
 	return hasRoutes(spec) || hasReplicas(spec) && spec.UpdateConfig == nil
 }
 
@@ -169,9 +176,9 @@ func hasRoutes(spec *swarm.ServiceSpec) bool {
 	return len(routes) > 0
 }
 
-// hasRoomForTwo reports whether some node is large enough for the reservations of two tasks.
-func (s State) hasRoomForTwo(spec *swarm.ServiceSpec) bool {
-	reserved := normal(*spec).TaskTemplate.Resources.Reservations
+// fitsTwoTasks reports whether some node is large enough for the reservations of two tasks.
+func (s State) fitsTwoTasks(spec *swarm.ServiceSpec) bool {
+	reserved := normalized(*spec).TaskTemplate.Resources.Reservations
 	return reserved == nil || slices.ContainsFunc(s.Nodes, func(n swarm.Node) bool {
 		capacity := n.Description.Resources
 		return reserved.NanoCPUs <= capacity.NanoCPUs/2 && reserved.MemoryBytes <= capacity.MemoryBytes/2
@@ -179,8 +186,8 @@ func (s State) hasRoomForTwo(spec *swarm.ServiceSpec) bool {
 }
 
 // canOverlap reports whether the old and the new task of a slot can run at the same time. They cannot if a task has
-// something that only one may have: writable data, a port of the host, a fixed address, a limited place on its node,
-// or a device.
+// something that only one may have: writable data, a host port, a fixed address, one of a limited number of places on
+// its node, or a device.
 func canOverlap(spec *swarm.ServiceSpec) bool {
 	t := &spec.TaskTemplate
 	if object.IsJob(spec.Mode) || t.ContainerSpec == nil {
@@ -189,10 +196,11 @@ func canOverlap(spec *swarm.ServiceSpec) bool {
 	writes := slices.ContainsFunc(t.ContainerSpec.Mounts, holdsData)
 	holdsPort := slices.ContainsFunc(object.PortsOf(spec.EndpointSpec), func(p swarm.PortConfig) bool { return !object.InMesh(p) })
 	holdsAddress := slices.ContainsFunc(t.Networks, func(n swarm.NetworkAttachmentConfig) bool {
-		return n.DriverOpts[labelspec.FixedIPv4]+n.DriverOpts[labelspec.FixedIPv6] != ""
+		return n.DriverOpts[labelspec.FixedIPv4] != "" || n.DriverOpts[labelspec.FixedIPv6] != ""
 	})
-	holdsPlace := t.Placement != nil && t.Placement.MaxReplicas > 0 || len(object.GenericResources(t)) > 0
-	holdsDevice := len(object.SharedDevices(t)) > 0 // a GPU's memory seldom has room for two
+	isLimitedPerNode := t.Placement != nil && t.Placement.MaxReplicas > 0
+	holdsPlace := isLimitedPerNode || len(object.GenericResources(t)) > 0
+	holdsDevice := len(object.SharedDevices(t)) > 0 // a GPU seldom has enough memory for two tasks
 	return !writes && !holdsPort && !holdsAddress && !holdsPlace && !holdsDevice
 }
 

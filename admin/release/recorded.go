@@ -12,10 +12,13 @@ import (
 	"skep/store/object"
 )
 
-// A rollback must return to the code that ran before, whichever client has deployed that. Docker's API changes one
-// service at a time and knows no releases, so a manager records each such change of code as a release, which has
-// nothing to send and is judged like any other. Changes that no manager has recorded, because the stack had no history
-// yet or the manager was older, enter the history as they are found, before the next release.
+// A rollback must return to the code that ran before, even if that was deployed with "docker stack deploy" or "docker
+// service update". Those commands change one service at a time and know nothing of releases. A manager therefore
+// records each such change of code as a release ([Record]). A recorded release has no steps to send, but gets an
+// outcome like any other.
+//
+// Some changes are not recorded, because the stack had no history yet or the manager ran an older version. They are
+// added to the history just before the next release, as a snapshot of the running services ([AsFound]).
 
 // sourceOf returns the newest release, up to last, that has given a service its present code, or nil.
 func (s State) sourceOf(last *object.Release, live *swarm.Service) *object.Release {
@@ -51,7 +54,8 @@ func (s State) unrecorded(last *object.Release) []swarm.Service {
 	})
 }
 
-// ByHand returns the services that were created, changed, operated or removed since release r.
+// ByHand returns the services that were created, changed or removed outside a release since release r. Changes to their
+// [operations] count too.
 func ByHand(r *object.Release, now State) (changes []api.StackStep) {
 	note := func(name, action string) {
 		changes = append(changes, api.StackStep{Kind: "service", Name: name, Action: action})
@@ -78,8 +82,8 @@ func ByHand(r *object.Release, now State) (changes []api.StackStep) {
 	return changes
 }
 
-// asItRuns returns a release that keeps each service as it is. last may be nil.
-func (s State) asItRuns(stack string, last *object.Release) *object.Release {
+// snapshotRelease returns a release that describes the services as they run now, and changes none. last may be nil.
+func (s State) snapshotRelease(stack string, last *object.Release) *object.Release {
 	r := &object.Release{Stack: stack, Begun: true, Variables: s.Variables, Since: s.newestTaskVersion()}
 	var specs []swarm.ServiceSpec
 	for i := range s.Services {
@@ -99,15 +103,16 @@ func (s State) asItRuns(stack string, last *object.Release) *object.Release {
 	return r
 }
 
-// asDeployed returns a service's next spec without the scaling and the maintenance page that it has merely inherited.
-// In a release they would count as a part of the deploy, and a rollback would bring them back.
+// asDeployed returns a service's next spec without the scaling and the maintenance page that it has merely inherited
+// from the live spec. If they were stored in a release, they would count as part of the deploy, and a rollback would
+// bring them back.
 func (s State) asDeployed(last *object.Release, live *swarm.Service, next swarm.ServiceSpec) swarm.ServiceSpec {
 	deployed, ok := s.deployed(last, live)
 	if !ok {
 		return next
 	}
 	deployed.secrets = nil // the version that the service has is the one that works
-	return deployed.with(operationsOf(&live.Spec), operationsOf(&next)).appliedTo(next)
+	return deployed.merge(operationsOf(&live.Spec), operationsOf(&next)).appliedTo(next)
 }
 
 // AsFound returns a release that records the stack as it runs before the release next, or nil if the history
@@ -117,13 +122,14 @@ func AsFound(last, next *object.Release, now State, at time.Time) *object.Releas
 		return nil
 	}
 	changed := now.unrecorded(last)
-	// A release that has failed and then recovered is the code that runs. A repeated deploy gets its own verdict on it.
+	// If a failed release has recovered since, its code works, and needs a successful entry in the history to be a
+	// rollback target. A repeated deploy needs none, because it gets its own outcome.
 	recovered := last != nil && !Repeats(last, next) && now.hasRecovered(last, at)
 	isDescribed := last != nil && len(changed) == 0
 	if isDescribed && !recovered {
 		return nil
 	}
-	found := now.asItRuns(next.Stack, last)
+	found := now.snapshotRelease(next.Stack, last)
 	for _, live := range changed {
 		step := found.Step(live.Spec.Name)
 		step.Action = object.StepUpdate
@@ -131,19 +137,21 @@ func AsFound(last, next *object.Release, now State, at time.Time) *object.Releas
 	}
 	if recovered {
 		found.Commit = last.Commit
-		found.Origin = last.Origin // a rollback from here must not go forward to what the user has left
+		found.Origin = last.Origin // the next rollback must not go forward to the release that the user abandoned
 	}
 	found.Outcome = object.Superseded
-	if now.works(found) {
+	if now.runsWithoutCrashes(found) {
 		found.Outcome = object.Succeeded
 	}
 	return found
 }
 
-// Record returns the release for a spec that a user gives a service through Docker's API, or nil if that is no deploy.
-// now is the stack before the change. If last is still deploying and does not change that service, the result is last
-// with this change, and has its number: a client deploys a stack with one request for each service, and the change of
-// one service must not end the release of others.
+// Record returns the release that records a spec which a user has sent through Docker's API, or nil if that change is
+// not a deploy (see [State.IsDeploy]). now is the stack before the change.
+//
+// If last is still deploying and does not change that service, the result is a copy of last with this change added,
+// under the same number. "docker stack deploy" sends one request for each service, and the request for one service must
+// not supersede the release of the others.
 func Record(last *object.Release, now State, spec swarm.ServiceSpec, by string) *object.Release {
 	if !now.IsDeploy(last, spec) {
 		return nil
@@ -154,14 +162,14 @@ func Record(last *object.Release, now State, spec swarm.ServiceSpec, by string) 
 		step.Before = digest(live.Spec)
 		step.Spec = new(now.asDeployed(last, live, spec))
 	}
-	isReached := last.Step(spec.Name) != nil && last.Step(spec.Name).Changes()
+	isChangedByLast := last.Step(spec.Name) != nil && last.Step(spec.Name).Changes()
 	r := object.Copy(last)
 	switch {
-	case last.Outcome != object.Deploying, isReached:
-		r = now.asItRuns(last.Stack, last)
+	case last.Outcome != object.Deploying, isChangedByLast:
+		r = now.snapshotRelease(last.Stack, last)
 		r.By = by
 		r.Outcome = object.Deploying
-	case !last.IsRecorded(): // the change is not its author's, and must not make it fail
+	case !last.IsRecorded(): // last is somebody else's deploy, which this change must not cause to fail
 		step.Action = object.StepKeep
 		step.Bystander = true
 	}
@@ -173,7 +181,8 @@ func Record(last *object.Release, now State, spec swarm.ServiceSpec, by string) 
 	return r
 }
 
-// IsDeploy reports whether a spec that is sent through Docker's API deploys a service, rather than operates it.
+// IsDeploy reports whether a spec that is sent through Docker's API is a deploy, as opposed to a change of the
+// service's [operations].
 func (s State) IsDeploy(last *object.Release, spec swarm.ServiceSpec) bool {
 	live, released := s.Service(spec.Name), specIn(last, spec.Name)
 	switch {
@@ -184,8 +193,10 @@ func (s State) IsDeploy(last *object.Release, spec swarm.ServiceSpec) bool {
 	case released == nil:
 		return false
 	}
-	// "secret update" gives its version to the releases first (see [WithSecret]), so any other comes from a file.
-	changed := withChanges(nil, operationsOf(&live.Spec).secrets, operationsOf(&spec).secrets)
+	// Only the operations differ. A new version of a secret is still a deploy if it comes from a Compose file. "secret
+	// update" writes its version into the releases first (see [WithSecret]), so a version that the release does not
+	// have must come from a file.
+	changed := applyChanges(nil, operationsOf(&live.Spec).secrets, operationsOf(&spec).secrets)
 	known := operationsOf(released).secrets
 	maps.DeleteFunc(changed, func(name, id string) bool { return known[name] == id })
 	return len(changed) > 0
@@ -195,5 +206,5 @@ func (s State) IsDeploy(last *object.Release, spec swarm.ServiceSpec) bool {
 func (s State) IsPending(r *object.Release, service string) bool {
 	step := r.Step(service)
 	isUnsent := step != nil && step.Unsent()
-	return r.Outcome == object.Deploying && isUnsent && !s.hasArrived(step)
+	return r.Outcome == object.Deploying && isUnsent && !s.wasApplied(step)
 }

@@ -38,16 +38,16 @@ func (s State) needsRemoval(step *object.ReleaseStep, other string) bool {
 	}
 	var sharedAlready []string
 	if live := s.Service(step.Name); live != nil {
-		sharedAlready = contested(&live.Spec, removed)
+		sharedAlready = conflictingResources(&live.Spec, removed)
 	}
-	return slices.ContainsFunc(contested(step.Spec, removed), func(resource string) bool { return !slices.Contains(sharedAlready, resource) })
+	return slices.ContainsFunc(conflictingResources(step.Spec, removed), func(resource string) bool { return !slices.Contains(sharedAlready, resource) })
 }
 
-// contested returns the resources that spec asks for and holder has, and that two services may be unable to have at
+// conflictingResources returns the resources that spec asks for and holder has, and that two services may be unable to have at
 // once: ports, addresses, HTTP routes, writable data and reserved capacity. The names serve only for comparison.
-func contested(spec *swarm.ServiceSpec, holder *swarm.Service) (names []string) {
-	held := exclusives(&holder.Spec, holder.Endpoint.Ports)
-	names = slices.DeleteFunc(exclusives(spec, nil), func(resource string) bool { return !slices.Contains(held, resource) })
+func conflictingResources(spec *swarm.ServiceSpec, holder *swarm.Service) (names []string) {
+	held := exclusiveResources(&holder.Spec, holder.Endpoint.Ports)
+	names = slices.DeleteFunc(exclusiveResources(spec, nil), func(resource string) bool { return !slices.Contains(held, resource) })
 	routes, _ := httpspec.Parse(spec.Labels) // the swarm refuses wrong labels
 	theirs, _ := httpspec.Parse(holder.Spec.Labels)
 	for _, own := range routes { // Beside returns an error if two routes cannot both be served
@@ -69,8 +69,9 @@ func contested(spec *swarm.ServiceSpec, holder *swarm.Service) (names []string) 
 	return names
 }
 
-// exclusives names the ports and addresses of a service. assigned are ports that the swarm has chosen.
-func exclusives(spec *swarm.ServiceSpec, assigned []swarm.PortConfig) (names []string) {
+// exclusiveResources names the ports and addresses that a service holds. assigned are the ports that the swarm has
+// chosen for it.
+func exclusiveResources(spec *swarm.ServiceSpec, assigned []swarm.PortConfig) (names []string) {
 	for _, p := range slices.Concat(object.PortsOf(spec.EndpointSpec), assigned) {
 		if p.PublishedPort != 0 {
 			names = append(names, fmt.Sprintf("port %d/%s", p.PublishedPort, cmp.Or(p.Protocol, network.TCP)))
@@ -109,13 +110,13 @@ func shareWrites(a, b mount.Mount) bool {
 func (s State) blockerOfRemoval(r *object.Release, removal *object.ReleaseStep, statuses map[string]serviceStatus, due []*object.ReleaseStep) string {
 	for i := range r.Steps {
 		if next := &r.Steps[i]; next.Unsent() && s.needsRemoval(next, removal.Name) {
-			return awaited(r, next.Spec, !r.AtOnce, statuses, due)
+			return unreadyDependency(r, next.Spec, !r.AtOnce, statuses, due)
 		}
 	}
 	if r.AtOnce && !r.IsRollback() { // a rollback that fails must not leave less running
 		return ""
 	}
-	for _, step := range judged(r) {
+	for _, step := range decidingSteps(r) {
 		if statuses[step.Name].condition != settled {
 			return step.Name
 		}

@@ -127,8 +127,8 @@ func TestRule11_AServiceMustAnswerOnAPortUnlessItNeverHas(t *testing.T) {
 		r    *object.Release
 		want condition
 	}{
-		"a new service":       {r: first, want: silent},
-		"its second attempt":  {r: plan(first, deaf, web).Release, want: silent},
+		"a new service":       {r: first, want: notServing},
+		"its second attempt":  {r: plan(first, deaf, web).Release, want: notServing},
 		"one that ran before": {r: plan(succeeded(1, web), deaf, web).Release, want: settled},
 	} {
 		if got := deaf.statusOf(tt.r, &tt.r.Steps[0]); got.condition != tt.want {
@@ -166,7 +166,7 @@ func TestRule13_AReleaseThatCrashesLaterIsNoWayBack(t *testing.T) {
 		"it has crashed once":    {tasks: []string{"failed", "running"}, want: 2, inDoubt: true},
 		"it crashes weeks later": {tasks: []string{"failed", "failed", "running"}, age: 500 * time.Hour, want: 2, inDoubt: true},
 		"it has lost its peer":   {tasks: []string{"failed", "failed", "running"}, up: time.Minute, want: 2, inDoubt: true},
-		"it has recovered":       {tasks: []string{"failed", "failed", "running"}, up: provenTime, want: 2},
+		"it has recovered":       {tasks: []string{"failed", "failed", "running"}, up: provenUptime, want: 2},
 		"its node was restarted": {tasks: []string{"failed lost", "failed lost", "running"}, want: 2},
 	} {
 		now, second := stateOf(specOf("worker", "2")), succeeded(2, specOf("worker", "2"))
@@ -175,7 +175,7 @@ func TestRule13_AReleaseThatCrashesLaterIsNoWayBack(t *testing.T) {
 			now.Tasks[i].Status.Timestamp = time.Unix(20, 0)
 		}
 		second.Ended = time.Unix(10, 0).Add(-tt.age)
-		closed := Closed(second, now, time.Unix(30, 0).Add(tt.up))
+		closed := Finalized(second, now, time.Unix(30, 0).Add(tt.up))
 		later := State{History: []*object.Release{succeeded(1, specOf("worker", "1")), closed, succeeded(3, specOf("worker", "3"))}}
 		if got, doubt := RollbackTarget(later); got.Number != tt.want || (doubt != "") != tt.inDoubt {
 			t.Errorf("%s: release %d, doubt %q", name, got.Number, doubt)
@@ -277,7 +277,7 @@ func TestRule6_AServiceOutsideTheFileDoesNotTakeAFolderBack(t *testing.T) {
 	before := []swarm.ServiceSpec{specOf("db", "1"), specOf("web", "1", code("1")), specOf("worker", "1", code("1"))}
 	now, web := stateOf(before...), specOf("web", "1", code("2"))
 	r := plan(succeeded(1, before...), now, web).Release
-	if got := actions(r); got != "leave db, update web, update worker" || !same(*r.Step("s_worker").Spec, specOf("worker", "1", code("2"))) {
+	if got := actions(r); got != "leave db, update web, update worker" || !sameSpec(*r.Step("s_worker").Spec, specOf("worker", "1", code("2"))) {
 		t.Fatalf("got %s", got)
 	}
 	for _, spec := range r.Specs() {

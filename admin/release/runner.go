@@ -16,11 +16,11 @@ import (
 )
 
 const (
-	// pollInterval is the time between two looks at a stack.
+	// pollInterval is the time between two reads of the stack's state.
 	pollInterval = 250 * time.Millisecond
-	// refusalTime is how long a refused request is repeated: a port that an earlier step has given up is free a
-	// moment later. Requests with other errors are repeated for [failureGrace].
-	refusalTime = 3 * time.Second
+	// rejectionGrace is how long a request that the API rejects is retried. A port that an earlier step has released
+	// only becomes free a moment later. Requests with other errors are retried for [failureGrace].
+	rejectionGrace = 3 * time.Second
 )
 
 // Runner carries out a planned release. It polls the stack, sends each step when its dependencies are ready, and
@@ -51,7 +51,7 @@ func (rn *Runner) Run(ctx context.Context, r *object.Release) error {
 	cur := &run{Runner: rn, release: r, verdict: newVerdict(time.Now())}
 	for {
 		before := object.Copy(r)
-		hasSent, err := cur.round(ctx)
+		hasSent, err := cur.poll(ctx)
 		if err != nil {
 			return err
 		}
@@ -82,15 +82,16 @@ func allSent(r *object.Release) bool {
 	return true
 }
 
-// round looks at the stack once, and either sends the steps that are due or judges the services.
-func (cur *run) round(ctx context.Context) (hasSent bool, _ error) {
+// poll reads the stack's state once. It then either sends the steps that are due, or checks whether the release has an
+// outcome.
+func (cur *run) poll(ctx context.Context) (hasSent bool, _ error) {
 	r := cur.release
 	state, err := cur.Look(ctx)
 	if err != nil {
 		if ctx.Err() != nil || cur.retriesExhausted(err) {
 			return false, err
 		}
-		return false, nil // the next round tries again
+		return false, nil // the next poll tries again
 	}
 	statuses, due := state.evaluate(r, time.Now())
 	if len(due) > 0 && !cannotSucceed(r, statuses) {
@@ -105,16 +106,17 @@ func (cur *run) round(ctx context.Context) (hasSent bool, _ error) {
 		return false, nil
 	}
 	isFailedRollback := outcome == object.Failed && r.IsRollback() && !r.IsRecorded()
-	if isFailedRollback && state.retreat(r, statuses) {
-		cur.verdict = newVerdict(time.Now())
+	if isFailedRollback && state.revertFailedSteps(r, statuses) {
+		cur.verdict = newVerdict(time.Now()) // the reverted services get the full time to start
 		return false, nil
 	}
-	end(r, outcome, statuses)
+	finish(r, outcome, statuses)
 	return false, nil
 }
 
 // cannotSucceed reports whether somebody else has changed a service, or a service that the release changes has failed
-// for good. No more steps are sent then, but a rollback takes back as much as it can.
+// permanently. No more steps are sent then. A rollback continues after a failure, to restore as many services as it
+// can.
 func cannotSucceed(r *object.Release, statuses map[string]serviceStatus) bool {
 	for name, status := range statuses {
 		hasFailed := status.condition == failed && r.Step(name).Changes() && !r.Step(name).Bystander
@@ -126,14 +128,14 @@ func cannotSucceed(r *object.Release, statuses map[string]serviceStatus) bool {
 	return false
 }
 
-// sendAll sends the due steps in order, and stops at the first error. The next round repeats that step, until the
+// sendAll sends the due steps in order, and stops at the first error. The next poll repeats that step, until the
 // errors have lasted too long and the release fails. hasSent is set only if all steps were sent.
 func (cur *run) sendAll(ctx context.Context, due []*object.ReleaseStep, statuses map[string]serviceStatus, state State) (hasSent bool, _ error) {
 	for _, step := range due {
 		var err error
-		if !state.hasArrived(step) {
-			if cur.release.IsRollback() && step.Spec != nil { // users may have operated the service since the plan
-				step.Spec = new(state.asOperated(cur.release, *step.Spec))
+		if !state.wasApplied(step) {
+			if cur.release.IsRollback() && step.Spec != nil { // a user may have scaled the service, for example, since the plan
+				step.Spec = new(state.withUserChanges(cur.release, *step.Spec))
 			}
 			err = cur.Send(ctx, step, state)
 		}
@@ -147,7 +149,7 @@ func (cur *run) sendAll(ctx context.Context, due []*object.ReleaseStep, statuses
 		case cur.retriesExhausted(err):
 			statuses[step.Name] = serviceStatus{condition: failed, state: "refused: " + strings.TrimPrefix(err.Error(), "Error response from daemon: ")}
 			recordStatuses(cur.release, statuses)
-			end(cur.release, object.Failed, statuses)
+			finish(cur.release, object.Failed, statuses)
 		}
 		return false, nil // the later steps may depend on this one
 	}
@@ -163,7 +165,7 @@ func (cur *run) retriesExhausted(err error) bool {
 	limit := failureGrace
 	refused := errdefs.IsInvalidArgument(err) || errdefs.IsPermissionDenied(err) || errdefs.IsNotFound(err) || errdefs.IsConflict(err) || errdefs.IsNotImplemented(err)
 	if refused {
-		limit = refusalTime
+		limit = rejectionGrace
 	}
 	return time.Since(cur.failingSince) >= limit
 }
@@ -174,11 +176,12 @@ func recordStatuses(r *object.Release, statuses map[string]serviceStatus) {
 		step := r.Step(name)
 		step.State = status.state
 		step.Completed = status.completed
-		step.Routine = status.condition < silent && !status.isHeldUp
-		if status.condition == silent {
-			// Many good programs take a while to answer. If this one never does, [end] says so.
+		step.Routine = status.condition < notServing && !status.isDelayed
+		if status.condition == notServing {
+			// Many healthy applications take a while to respond, so this is not worded as an error. If the service
+			// never responds, [finish] reports that.
 			step.State = fmt.Sprintf("is starting, and does not respond yet: %s. It has up to %s (deploy.update_config.monitor changes that)",
-				status.awaits, minutesOrSeconds(ready.Limit(step.Spec)))
+				status.notServingReason, minutesOrSeconds(ready.Limit(step.Spec)))
 		}
 	}
 }
@@ -198,10 +201,10 @@ func Progress(r *object.Release, now State) *object.Release {
 	return r
 }
 
-// end gives a release its outcome, and names the services that are to blame.
-func end(r *object.Release, outcome object.Outcome, statuses map[string]serviceStatus) {
+// finish gives a release its outcome, and lists the services that caused a failure in r.Error.
+func finish(r *object.Release, outcome object.Outcome, statuses map[string]serviceStatus) {
 	var lines []string
-	if hasRetreated := r.Error != ""; hasRetreated {
+	if wasReverted := r.Error != ""; wasReverted { // a rollback that had to be reverted has failed, even if all services run
 		lines = []string{r.Error}
 		outcome = object.Failed
 	}
@@ -210,19 +213,19 @@ func end(r *object.Release, outcome object.Outcome, statuses map[string]serviceS
 	r.Ended = time.Now()
 	r.Atomic = r.Atomic && outcome == object.Failed // the leader rolls back a release that keeps this flag
 	// A service that waits is blamed only if no other is in a worse condition.
-	onlyWait := !slices.ContainsFunc(judged(r), func(step *object.ReleaseStep) bool { return statuses[step.Name].condition > waiting })
+	onlyWait := !slices.ContainsFunc(decidingSteps(r), func(step *object.ReleaseStep) bool { return statuses[step.Name].condition > waiting })
 	for i := range r.Steps {
 		step := &r.Steps[i]
 		status := statuses[step.Name]
 		heldItUp := status.condition == waiting && onlyWait
-		isToBlame := outcome == object.Failed && (status.condition >= silent || heldItUp)
+		isToBlame := outcome == object.Failed && (status.condition >= notServing || heldItUp)
 		// A bystander that fails is reported even if the release has succeeded.
 		isFailingBystander := step.Bystander && status.condition >= failing
 		switch {
 		case status.condition == replaced, isToBlame, isFailingBystander:
 			step.Fails = true
 			step.State = status.state
-			step.Task = status.culprit
+			step.Task = status.failedTask
 			lines = append(lines, fmt.Sprintf("service %s: %s", step.Name, status.state))
 		case step.Unsent():
 			step.State = "as before"
@@ -236,8 +239,8 @@ func end(r *object.Release, outcome object.Outcome, statuses map[string]serviceS
 	r.Error = strings.Join(lines, "\n")
 }
 
-// badResponseWarning describes a response that has not failed its release: the program may send it on purpose, or no
-// earlier task is known to have done better.
+// badResponseWarning returns the warning for a bad HTTP response that did not fail the release, because the application
+// may send it on purpose, or no earlier task is known to have responded better.
 func badResponseWarning(service string, response object.Response) string {
 	what := "responds on its route with a server error"
 	switch response {

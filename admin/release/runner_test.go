@@ -138,7 +138,7 @@ func TestRun_SendsEachStepOnceAndInOrder(t *testing.T) {
 				}
 				return true, nil
 			}},
-			sent: "db", outcome: object.Failed, why: "service s_migrate: refused: permission denied", longest: refusalTime + time.Second,
+			sent: "db", outcome: object.Failed, why: "service s_migrate: refused: permission denied", longest: rejectionGrace + time.Second,
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

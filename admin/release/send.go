@@ -49,8 +49,8 @@ func Sending(ctx context.Context, r *object.Release, step *object.ReleaseStep) c
 }
 
 // IsSent reads the mark of [Sending]. ofRelease is set if the request belongs to a release, whose plan has already
-// pinned the images. goesBack is set if the request must run no job or pre-deploy command, as in a rollback.
-func IsSent(ctx context.Context) (ofRelease, goesBack bool) {
-	goesBack, ofRelease = ctx.Value(sendingKey{}).(bool)
-	return ofRelease, goesBack
+// pinned the images. skipsJobs is set if the request must run no job or pre-deploy command, as in a rollback.
+func IsSent(ctx context.Context) (ofRelease, skipsJobs bool) {
+	skipsJobs, ofRelease = ctx.Value(sendingKey{}).(bool)
+	return ofRelease, skipsJobs
 }

@@ -17,7 +17,7 @@ import (
 // State is a snapshot of one stack: its services and tasks, and the nodes of the swarm. A release is planned from a
 // State, and its progress is judged by later ones.
 type State struct {
-	// Services name their networks by name: see [NameNetworks].
+	// Services refer to networks by name instead of ID: see [NameNetworks].
 	Services []swarm.Service
 	Tasks    []Task
 	Nodes    []swarm.Node
@@ -27,11 +27,11 @@ type State struct {
 	Variables *object.StackVariables
 	// History has the stack's releases, the oldest first.
 	History []*object.Release
-	// Updates is [object.Decisions.Updates].
+	// Updates has the update defaults that earlier deploys chose for each service ([object.Decisions.Updates]).
 	Updates map[string]object.UpdateDefaults
-	// Mounts is [object.Decisions.Mounts].
+	// Mounts says what earlier deploys turned each mount into ([object.Decisions.Mounts]).
 	Mounts []object.MountDecision
-	// Rotated has the IDs of the secrets that the services have from "secret update".
+	// Rotated has the IDs of the secret versions that the services got from "secret update".
 	Rotated map[string]bool
 }
 
@@ -42,12 +42,13 @@ type Task struct {
 	UpToDate bool
 	// PreDeploy is set if it runs the service's pre-deploy command.
 	PreDeploy bool
-	// Serving and Served are what its node has seen it serve. Docker's API shows neither.
+	// Serving and Served say which ports and routes the task serves, as observed by its node. Docker's API shows
+	// neither.
 	Serving object.Serving
 	Served  object.Served
 }
 
-// Look returns the present state.
+// Look reads the current state of a stack.
 type Look func(context.Context) (State, error)
 
 // Service returns the service of a name, or nil.
@@ -107,9 +108,9 @@ func NameNetworks(spec swarm.ServiceSpec, nameOf func(id string) string) swarm.S
 	return spec
 }
 
-// normal returns a copy of a spec in the form in which specs are compared: with all defaults filled in, and without
+// normalized returns a copy of a spec in the form in which specs are compared: with all defaults filled in, and without
 // the counter of forced updates, which no Compose file has.
-func normal(spec swarm.ServiceSpec) swarm.ServiceSpec {
+func normalized(spec swarm.ServiceSpec) swarm.ServiceSpec {
 	spec = object.WithDefaults(spec)
 	spec.TaskTemplate.ForceUpdate = 0
 	if c := spec.TaskTemplate.ContainerSpec; c != nil && c.Isolation == "" {
@@ -120,25 +121,25 @@ func normal(spec swarm.ServiceSpec) swarm.ServiceSpec {
 
 // Differences returns what an update from one spec to another changes.
 func Differences(from, to swarm.ServiceSpec) []api.StackChange {
-	from, to = normal(from), normal(to)
+	from, to = normalized(from), normalized(to)
 	// Clients list the platforms of one image in different ways.
 	if imageOf(&from) == imageOf(&to) {
 		to.TaskTemplate.Placement.Platforms = from.TaskTemplate.Placement.Platforms
 	}
-	if reflect.DeepEqual(from, to) { // the usual case, in which a runner need not list every field at every look
+	if reflect.DeepEqual(from, to) { // the usual case, in which a runner need not list every field at every poll
 		return nil
 	}
 	return api.DiffSpecs(from, to)
 }
 
-// same reports whether two specs are equal, apart from the label that Skep sets if it could not look an image up.
-func same(a, b swarm.ServiceSpec) bool {
+// sameSpec reports whether two specs are equal, apart from the label that Skep sets if it could not look an image up.
+func sameSpec(a, b swarm.ServiceSpec) bool {
 	return !slices.ContainsFunc(Differences(a, b), func(c api.StackChange) bool { return c.Field != "Labels."+labelspec.UnconfirmedImage })
 }
 
 // digest returns a short text that differs for specs that differ.
 func digest(spec swarm.ServiceSpec) string {
-	return fmt.Sprintf("%.16x", sha256.Sum256(fmt.Appendf(nil, "%q", api.DiffSpecs(nil, normal(spec)))))
+	return fmt.Sprintf("%.16x", sha256.Sum256(fmt.Appendf(nil, "%q", api.DiffSpecs(nil, normalized(spec)))))
 }
 
 func imageOf(spec *swarm.ServiceSpec) string { return object.ImageOf(&spec.TaskTemplate) }

@@ -10,8 +10,9 @@ import (
 	"skep/store/object"
 )
 
-// The usual way to upgrade a database is a new volume, into which a dump is loaded. The old volume stays as it was on
-// that day. A rollback that mounts it again would run the database on old data, and everything would look healthy.
+// The usual way to upgrade a database is to load a dump into a new volume. The old volume stays as it was on that day.
+// A rollback that mounts it again would run the database on old data, and everything would look healthy. This file
+// finds such switches, so that the user has to confirm them.
 
 // dataMount is a mount in which a service keeps data.
 type dataMount struct {

@@ -10,8 +10,8 @@ import (
 	"skep/store/object/ready"
 )
 
-// The swarm keeps the ended tasks of a service beside the live ones. This file sorts them into the groups by which a
-// release judges the service, and tells the crashes during the release from older ones.
+// The swarm keeps the finished tasks of a service as well as the live ones. This file sorts them into the groups from
+// which a service's status is derived, and separates the crashes during the release from older ones.
 
 func (t Task) runs() bool {
 	return t.Status.State == swarm.TaskStateRunning && !t.isStopping()
@@ -27,13 +27,13 @@ func (t Task) died() bool {
 	return t.Status.State == swarm.TaskStateFailed || t.Status.State == swarm.TaskStateRejected
 }
 
-// hasExited reports whether the task's program has ended, as opposed to its node.
+// hasExited reports whether a failed task failed because its own process exited, and not because of its node.
 func (t Task) hasExited() bool {
 	hasOwnReason := t.Reason == object.ReasonNone || t.Reason == object.ReasonOther
 	return t.Status.State != swarm.TaskStateRejected && hasOwnReason
 }
 
-// wasKilled reports whether the task's program has ended with the code for SIGKILL or SIGTERM.
+// wasKilled reports whether the task's process exited with the code for SIGKILL or SIGTERM.
 func (t Task) wasKilled() bool {
 	c := t.Status.ContainerStatus
 	return c != nil && (c.ExitCode == 128+9 || c.ExitCode == 128+15)
@@ -51,23 +51,23 @@ func (t Task) evidence() ready.Evidence {
 	return ready.Evidence{State: t.Status.State, Reason: t.Reason, Serving: t.Serving, Response: t.Served.Response}
 }
 
-// isDeaf reports whether the task runs without serving anything.
-func (t Task) isDeaf() bool { return t.runs() && t.evidence().ServesNothing() }
+// servesNothing reports whether the task runs without serving anything.
+func (t Task) servesNothing() bool { return t.runs() && t.evidence().ServesNothing() }
 
-// byReadiness groups tasks. mustAnswer is as in [ready.Evidence].
-func byReadiness(tasks []Task, mustAnswer bool) map[ready.State][]Task {
+// byReadiness groups tasks by their [ready.State]. mustListen is the field MustAnswer of [ready.Evidence].
+func byReadiness(tasks []Task, mustListen bool) map[ready.State][]Task {
 	groups := map[ready.State][]Task{}
 	for _, t := range tasks {
 		e := t.evidence()
-		e.MustAnswer = mustAnswer
+		e.MustAnswer = mustListen
 		state := ready.Of(e)
 		groups[state] = append(groups[state], t)
 	}
 	return groups
 }
 
-// isCutOff reports whether the swarm has stopped the present run of a job, because its node is down or drained.
-func (t Task) isCutOff() bool {
+// isInterrupted reports whether the swarm has stopped the present run of a job, because its node is down or drained.
+func (t Task) isInterrupted() bool {
 	ofPresentRun := t.JobIteration != nil && t.UpToDate
 	return ofPresentRun && t.isStopping() && t.Reason != object.ReasonDisplaced // a volume's move starts it again
 }
@@ -86,20 +86,20 @@ func hasSuccessor(all []Task, t Task) bool {
 	})
 }
 
-// tally has the tasks of a service by their fate, each list with the newest first.
-type tally struct {
+// taskGroups has the tasks of a service, grouped by what has happened to them. Each list has the newest first.
+type taskGroups struct {
 	// pending have not started yet. completed have the present spec, have exited with code 0, and are not restarted.
 	running, pending, completed []Task
-	// crashed have died during the release. givenUp have the present spec, have died at any time, and have no
+	// crashed have died during the release. unreplaced have the present spec, have died at any time, and have no
 	// replacement. A task can be in both lists.
-	crashed, givenUp []Task
-	// dropped were stopped during the release, and had another spec than the service has now.
-	dropped []Task
+	crashed, unreplaced []Task
+	// stopped were stopped during the release, and had another spec than the service has now.
+	stopped []Task
 }
 
-// tallyOf sorts the tasks of a service. since is [object.Release.Since]: a task with a higher version has changed
+// groupTasks sorts the tasks of a service. since is [object.Release.Since]: a task with a higher version has changed
 // during the release. With 0, all tasks count as changed.
-func tallyOf(s *swarm.Service, tasks []Task, since uint64) (t tally) {
+func groupTasks(s *swarm.Service, tasks []Task, since uint64) (t taskGroups) {
 	tasks = slices.DeleteFunc(slices.Clone(tasks), func(task Task) bool {
 		ofEarlierRun := s.JobStatus != nil && task.JobIteration != nil && *task.JobIteration != s.JobStatus.JobIteration
 		isBeingRemoved := task.DesiredState == swarm.TaskStateRemove && !task.died()
@@ -113,7 +113,7 @@ func tallyOf(s *swarm.Service, tasks []Task, since uint64) (t tally) {
 				t.crashed = append(t.crashed, task)
 			}
 			if task.UpToDate && !hasSuccessor(tasks, task) {
-				t.givenUp = append(t.givenUp, task)
+				t.unreplaced = append(t.unreplaced, task)
 			}
 		case task.Status.State == swarm.TaskStateComplete && task.UpToDate:
 			if task.JobIteration != nil || !hasSuccessor(tasks, task) {
@@ -122,12 +122,12 @@ func tallyOf(s *swarm.Service, tasks []Task, since uint64) (t tally) {
 				task.Status.Err = "its process exits with code 0"
 				t.crashed = append(t.crashed, task)
 			}
-		case task.isCutOff() && !hasSuccessor(tasks, task):
+		case task.isInterrupted() && !hasSuccessor(tasks, task):
 			task.Reason = object.ReasonLost
-			t.givenUp = append(t.givenUp, task)
+			t.unreplaced = append(t.unreplaced, task)
 		case object.Ended(task.Status.State), task.isStopping():
 			if isNew && !task.UpToDate {
-				t.dropped = append(t.dropped, task)
+				t.stopped = append(t.stopped, task)
 			}
 		case task.Status.State == swarm.TaskStateRunning:
 			t.running = append(t.running, task)
@@ -140,21 +140,21 @@ func tallyOf(s *swarm.Service, tasks []Task, since uint64) (t tally) {
 
 // jobHasFailed reports whether the present run of a job has ended without success.
 func (s State) jobHasFailed(job *swarm.Service) bool {
-	t := tallyOf(job, s.tasksOf(job), 0)
+	t := groupTasks(job, s.tasksOf(job), 0)
 	isOver := len(t.running)+len(t.pending) == 0
-	endedWithFailures := isOver && len(t.crashed)+len(t.givenUp) > 0
+	endedWithFailures := isOver && len(t.crashed)+len(t.unreplaced) > 0
 	return endedWithFailures && uint64(len(t.completed)) < s.wantedTasks(job)
 }
 
 // wantedTasks returns how many tasks of a service are to run, or to complete.
 func (s State) wantedTasks(service *swarm.Service) uint64 {
-	switch m := normal(service.Spec).Mode; {
+	switch m := normalized(service.Spec).Mode; {
 	case m.Replicated != nil:
 		return *m.Replicated.Replicas
 	case m.ReplicatedJob != nil:
 		return *m.ReplicatedJob.TotalCompletions
 	}
-	return s.fitting(&service.Spec)
+	return s.countEligibleNodes(&service.Spec)
 }
 
 func withReason(tasks []Task, reasons ...object.Reason) []Task {

@@ -10,8 +10,8 @@ import (
 )
 
 const (
-	// failureGrace is how long a service may fail while no other is starting. Programs often fail until the database
-	// that they need has set itself up.
+	// failureGrace is how long a service may keep failing while no other service is starting. Applications often crash
+	// until the database that they need has initialised itself.
 	failureGrace = 30 * time.Second
 	// stuckTime is how long services may wait for others while none is starting.
 	stuckTime = 90 * time.Second
@@ -19,17 +19,17 @@ const (
 	stableTime = ready.DefaultMonitor
 )
 
-// verdict decides when a release has succeeded or failed. One look at the services cannot tell, because
+// verdict decides when a release has succeeded or failed. One snapshot of the services cannot tell, because
 // they often fail briefly while others start, and a task that runs now may crash a second later. A verdict
 // therefore measures how long each condition lasts. It is not stored, so a new leader restarts its timers.
 type verdict struct {
 	// failing has the period during which each service has been failing, by name. A task that keeps
 	// crashing runs now and then, so only a longer time without a failure ends the period.
 	failing map[string]span
-	// silentSince is when each service was first seen with a task that runs but does not serve, by name.
-	// The entry is deleted as soon as the service is in any other condition.
-	silentSince map[string]time.Time
-	// lastUnsettled is when a service was last seen waiting, starting, silent or failing.
+	// notServingSince is when each service was first seen with a task that runs but does not serve, by name. The entry
+	// is deleted as soon as the service is in any other condition.
+	notServingSince map[string]time.Time
+	// lastUnsettled is when a service was last seen waiting, starting, not serving or failing.
 	lastUnsettled time.Time
 	// lastProgress is when the release was last seen not to be stuck. It is stuck while some services
 	// wait and none is starting.
@@ -40,10 +40,10 @@ type span struct{ first, last time.Time }
 
 func newVerdict(now time.Time) *verdict {
 	return &verdict{
-		failing:       map[string]span{},
-		silentSince:   map[string]time.Time{},
-		lastUnsettled: now,
-		lastProgress:  now,
+		failing:         map[string]span{},
+		notServingSince: map[string]time.Time{},
+		lastUnsettled:   now,
+		lastProgress:    now,
 	}
 }
 
@@ -65,12 +65,12 @@ func (v *verdict) outcome(r *object.Release, statuses map[string]serviceStatus, 
 	case anyIn(statuses, replaced):
 		return object.Superseded
 	case hasFailed && jobIsRunning:
-		return object.Deploying // the outcome of the migration belongs to the result
-	case hasFailed && r.Atomic && v.mayCutMigration(r, statuses, now):
-		return object.Deploying // the rollback would follow at once
+		return object.Deploying // wait for the migration, so that its result is reported too
+	case hasFailed && r.Atomic && v.mayInterruptMigration(r, statuses, now):
+		return object.Deploying // the automatic rollback would start at once, and interrupt it
 	case hasFailed:
 		return object.Failed
-	case anyIn(statuses, waiting, starting, silent, failing):
+	case anyIn(statuses, waiting, starting, notServing, failing):
 		v.lastUnsettled = now
 		return object.Deploying
 	case isMonitored:
@@ -83,7 +83,7 @@ func (v *verdict) outcome(r *object.Release, statuses map[string]serviceStatus, 
 
 // hasFailed updates the timers for failures, and reports whether the release is stuck or a service has failed.
 func (v *verdict) hasFailed(r *object.Release, statuses map[string]serviceStatus, now time.Time) bool {
-	someStart := anyIn(statuses, starting, silent)
+	someStart := anyIn(statuses, starting, notServing)
 	// If services wait while none is starting, they wait for something that this release will not provide.
 	isStuck := anyIn(statuses, waiting) && !someStart
 	if !isStuck {
@@ -96,14 +96,15 @@ func (v *verdict) hasFailed(r *object.Release, statuses map[string]serviceStatus
 		// The failure of a service that the release does not change counts only once the others have started.
 		isFinal := status.condition == failed && (step.Changes() || !someStart)
 		isOverdue := v.hasFailedTooLong(name, status, someStart || mayAwaitDependency(r, step, statuses, now), now)
-		isTooSlow := v.isSilentTooLong(step, status, now)
+		isTooSlow := v.hasNotServedTooLong(step, status, now)
 		hasFailed = hasFailed || isFinal || isOverdue || isTooSlow
 	}
 	return hasFailed
 }
 
-// mayAwaitDependency reports whether a service depends on one that runs, and has time left to open its port. A database
-// counts as running at once, and may then take minutes to create its files.
+// mayAwaitDependency reports whether a service may be failing only because a dependency has not opened its port yet,
+// and that dependency is still within its time limit. A database counts as running at once, but may then take minutes
+// to create its files.
 func mayAwaitDependency(r *object.Release, step *object.ReleaseStep, statuses map[string]serviceStatus, now time.Time) bool {
 	return step.Spec != nil && slices.ContainsFunc(waitsFor(r.Stack, step.Spec), func(name string) bool {
 		since := statuses[name].closedSince
@@ -111,10 +112,11 @@ func mayAwaitDependency(r *object.Release, step *object.ReleaseStep, statuses ma
 	})
 }
 
-// mayCutMigration reports whether a new task may be migrating, and has time left for that.
-func (v *verdict) mayCutMigration(r *object.Release, statuses map[string]serviceStatus, now time.Time) bool {
+// mayInterruptMigration reports whether a new task may be running a migration at startup, and is still within its time
+// limit.
+func (v *verdict) mayInterruptMigration(r *object.Release, statuses map[string]serviceStatus, now time.Time) bool {
 	for name, status := range statuses {
-		if status.mayMigrate && !v.isSilentTooLong(r.Step(name), status, now) {
+		if status.mayMigrate && !v.hasNotServedTooLong(r.Step(name), status, now) {
 			return true
 		}
 	}
@@ -147,14 +149,14 @@ func (v *verdict) hasFailedTooLong(name string, status serviceStatus, othersStar
 	return now.Sub(period.first) >= failureGrace
 }
 
-// isSilentTooLong updates a service's timer, and reports whether its task has run too long without serving.
-func (v *verdict) isSilentTooLong(step *object.ReleaseStep, status serviceStatus, now time.Time) bool {
-	if status.condition != silent {
-		delete(v.silentSince, step.Name)
+// hasNotServedTooLong updates a service's timer, and reports whether its task has run too long without serving.
+func (v *verdict) hasNotServedTooLong(step *object.ReleaseStep, status serviceStatus, now time.Time) bool {
+	if status.condition != notServing {
+		delete(v.notServingSince, step.Name)
 		return false
 	}
-	if _, seen := v.silentSince[step.Name]; !seen {
-		v.silentSince[step.Name] = now
+	if _, seen := v.notServingSince[step.Name]; !seen {
+		v.notServingSince[step.Name] = now
 	}
-	return now.Sub(v.silentSince[step.Name]) >= ready.Limit(step.Spec)
+	return now.Sub(v.notServingSince[step.Name]) >= ready.Limit(step.Spec)
 }

@@ -9,13 +9,15 @@ import (
 	"skep/store"
 )
 
-// A warning that comes with every deploy is no longer read, and hides those that matter. The stack therefore remembers
-// the advice that applied to its last deploy. "stack diff" always shows all of it.
+// Users stop reading a warning that appears at every deploy, and it hides the ones that matter. Warnings that depend
+// only on the Compose file are called advice. The stack stores a digest of the advice of its last deploy, and the next
+// deploy does not repeat it. "stack diff" always shows all of it.
 
-// maxAdvice limits how many pieces of advice a stack remembers. Further ones are repeated.
+// maxAdvice limits how many digests a stack stores. Any further advice is repeated at every deploy.
 const maxAdvice = 1000
 
-// placeInFile matches the path and the line with which a warning begins. Both change while the advice stays the same.
+// placeInFile matches the file name and line number at the start of a warning. They are not part of the digest, because
+// they can change while the advice stays the same.
 var placeInFile = regexp.MustCompile(`^(.*?\.ya?ml:|standard input:|line )\d+: `)
 
 func adviceDigest(text string) string {

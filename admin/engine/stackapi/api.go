@@ -1,9 +1,11 @@
-// Package stackapi serves the releases and files of stacks, and has the leader's loop that carries releases out. A
-// release is one deploy or rollback of a stack, stored in the swarm so that it does not depend on its client.
+// Package stackapi implements the routes below /skep/stacks/, which deploy a stack, roll it back, and return its
+// history and its stored Compose file. It also has the leader's loop that runs releases ([API.CarryOut]).
 //
-// A request only plans a release, checks it with the caller's rights, and stores it. The leader then
-// makes the release's requests to its own API, in the name and with the role of its author. Package
-// release has all decisions.
+// A deploy takes many requests to Docker's API, and must finish even if the client disconnects. Each deploy or rollback
+// is therefore stored in the swarm as a release. A request only plans the release, checks it with the caller's
+// permissions, and stores it (submit.go, rollback.go, record.go). The leader then sends the release's requests to its
+// own API, with the name and role of the release's author (leader.go). The logic of planning and of deciding the
+// outcome is in package release.
 package stackapi
 
 import (
@@ -39,16 +41,16 @@ func (a *API) Routes() []admin.Route {
 		a.Router.Write(admin.Operator, "POST /skep/stacks/{name}/file", a.keepFile),
 		a.Router.Read("GET /skep/stacks/{name}/decisions", a.showDecisions),
 		a.Router.Read("GET /skep/stacks/{name}/releases", a.showHistory),
-		a.Router.Write(admin.Operator, "POST /skep/stacks/{name}/releases", replying(a.submit)),
+		a.Router.Write(admin.Operator, "POST /skep/stacks/{name}/releases", jsonHandler(a.submit)),
 		a.Router.Write(admin.Operator, "POST /skep/stacks/{name}/compare", a.compare),
-		a.Router.Write(admin.Operator, "POST /skep/stacks/{name}/deploy", replying(a.deployFile)),
-		a.Router.Write(admin.Operator, "POST /skep/stacks/{name}/rollback", replying(a.rollBack)),
+		a.Router.Write(admin.Operator, "POST /skep/stacks/{name}/deploy", jsonHandler(a.deployFile)),
+		a.Router.Write(admin.Operator, "POST /skep/stacks/{name}/rollback", jsonHandler(a.rollBack)),
 	}
 }
 
-// replying turns f into a handler: it decodes the request, names the stack in the audit record, and encodes the
+// jsonHandler turns f into a handler: it decodes the request, names the stack in the audit record, and encodes the
 // reply.
-func replying[Request any](f func(ctx context.Context, stack string, req Request) (api.ReleaseReply, error)) httpapi.Handler {
+func jsonHandler[Request any](f func(ctx context.Context, stack string, req Request) (api.ReleaseReply, error)) httpapi.Handler {
 	return func(w http.ResponseWriter, r *http.Request) error {
 		req, err := httpapi.Decode[Request](r)
 		if err != nil {

@@ -19,11 +19,13 @@ import (
 	"skep/store/pace"
 )
 
-// A service runs only on the nodes that its stack lists for its bind mounts (see package bindpaths). Between two deploys
-// nodes join, and users copy folders to them. The leader therefore keeps asking the nodes that are not listed.
+// A service with a bind mount is scheduled only on the nodes that are known to have the mounted path. The stack stores
+// that list of nodes (see package bindpaths). Between two deploys, nodes join and users copy directories to them, so
+// the list goes out of date. The leader therefore keeps asking the unlisted nodes whether they have the path, and adds
+// those that do.
 
 const (
-	// askAgain is how long a node's answer stands, and askPause the least time between two rounds.
+	// askAgain is how long a node's reply is trusted, and askPause the minimum time between two rounds of queries.
 	askAgain = 5 * time.Second
 	askPause = 200 * time.Millisecond
 	// askTimeout limits the wait for one node, and maxAsking how many are asked at once.
@@ -34,9 +36,10 @@ const (
 // pathsByNode has paths by the ID of a node.
 type pathsByNode map[string][]string
 
-// locatePaths adds nodes to the lists of bind mounts until ctx ends.
+// locatePaths keeps the node lists of bind mounts up to date until ctx is done. A node is queried whenever its set of
+// unlisted paths changes, and again periodically.
 func (a *API) locatePaths(ctx context.Context, s store.Proposer) {
-	concerns := func(k store.Key) bool {
+	isRelevant := func(k store.Key) bool {
 		return k.Kind == object.KindNode || k.Kind == object.KindService || k.Kind == object.KindStackDecisions || k.Kind == object.KindCluster
 	}
 	var asked pathsByNode
@@ -45,16 +48,17 @@ func (a *API) locatePaths(ctx context.Context, s store.Proposer) {
 	for isDue := true; ; {
 		ch := s.Since(after)
 		after = ch.Snapshot.Index
-		if isDue || ch.All || slices.ContainsFunc(ch.Keys, concerns) {
-			open := unlistedPaths(ch.Snapshot)
-			due := maps.Clone(open)
+		if isDue || ch.All || slices.ContainsFunc(ch.Keys, isRelevant) {
+			unlisted := unlistedPaths(ch.Snapshot)
+			// Until the timer expires, only the nodes whose paths have changed are queried.
+			due := maps.Clone(unlisted)
 			maps.DeleteFunc(due, func(node string, paths []string) bool { return !isDue && slices.Equal(asked[node], paths) })
-			asked = open
+			asked = unlisted
 			if len(due) > 0 {
 				listNodes(ctx, s, a.askForPaths(ctx, due))
 			}
-			if len(open) > 0 && again == nil {
-				again = time.After(askAgain * time.Duration(1+len(open)/250)) // a large swarm is asked less often
+			if len(unlisted) > 0 && again == nil {
+				again = time.After(askAgain * time.Duration(1+len(unlisted)/250)) // a large swarm is asked less often
 			}
 			_ = pace.Pause(ctx, askPause) // the select notices the end of ctx
 		}
@@ -70,26 +74,27 @@ func (a *API) locatePaths(ctx context.Context, s store.Proposer) {
 	}
 }
 
-// unlistedPaths returns the paths for which each ready node is not listed.
+// unlistedPaths returns, for each ready node, the bind-mounted paths whose lists do not include it.
 func unlistedPaths(s *store.Snapshot) pathsByNode {
 	if s.Cluster().Level() < api.DecisionsLevel { // the answers could not be stored
 		return nil
 	}
-	open := pathsByNode{}
+	unlisted := pathsByNode{}
 	for svc := range s.Services.All() {
 		for _, p := range bindpaths.Of(s, svc.Spec.Labels, &svc.Spec.TaskTemplate) {
 			for n := range s.Nodes.All() {
-				isOpen := n.Status.State == swarm.NodeStateReady && !slices.Contains(p.Nodes, n.ID)
-				if isOpen && !slices.Contains(open[n.ID], p.Source) {
-					open[n.ID] = append(open[n.ID], p.Source)
+				isUnlisted := n.Status.State == swarm.NodeStateReady && !slices.Contains(p.Nodes, n.ID)
+				if isUnlisted && !slices.Contains(unlisted[n.ID], p.Source) {
+					unlisted[n.ID] = append(unlisted[n.ID], p.Source)
 				}
 			}
 		}
 	}
-	return open
+	return unlisted
 }
 
-// askForPaths returns those of the paths that their nodes have. A node that does not respond is left out.
+// askForPaths queries each node for its paths in asked, and returns the ones that exist. A node that does not respond
+// is omitted.
 func (a *API) askForPaths(ctx context.Context, asked pathsByNode) pathsByNode {
 	ctx = admin.WithPrincipal(ctx, admin.Principal{Name: "leader", Transport: "release", Role: admin.Admin})
 	found := pathsByNode{}
@@ -114,7 +119,7 @@ func (a *API) askForPaths(ctx context.Context, asked pathsByNode) pathsByNode {
 	return found
 }
 
-// listNodes stores that nodes have paths.
+// listNodes adds the nodes in found to the stored lists of their paths.
 func listNodes(ctx context.Context, s store.Proposer, found pathsByNode) {
 	snap := s.Snapshot()
 	stacks := map[string]*object.StackDecisions{}
@@ -128,8 +133,9 @@ func listNodes(ctx context.Context, s store.Proposer, found pathsByNode) {
 				stacks[stack] = storedDecisions(snap, stack)
 			}
 			for n := range snap.Nodes.All() {
-				// A node that is away cannot be asked, and may have the only data. Its task must not start elsewhere
-				// because the node is not listed at its return.
+				// A node that is down cannot be queried, and may have the only copy of the data. If it has run the
+				// service, we assume that it has the path. Otherwise it would be unlisted when it returns, and its task
+				// would start on another node.
 				isPresumed := n.Status.State != swarm.NodeStateReady && bindpaths.HasRun(snap, svc, n)
 				if isPresumed || slices.Contains(found[n.ID], p.Source) {
 					stacks[stack].Mounts = withNode(stacks[stack].Mounts, svc.Spec.Name, p, n.ID)
@@ -156,7 +162,8 @@ func storedDecisions(s *store.Snapshot, stack string) *object.StackDecisions {
 	return &object.StackDecisions{ID: stack}
 }
 
-// withNode lists a node for a path. A path that no deploy has decided on gets an entry with its own name as the source.
+// withNode adds a node to the list of a path. If no deploy has stored a decision for the path, it adds one whose source
+// is the path itself.
 func withNode(decided []object.MountDecision, service string, p bindpaths.Path, node string) []object.MountDecision {
 	isOfPath := func(d object.MountDecision) bool { return d.As == object.MountBind && d.Data == p.Source }
 	if !slices.ContainsFunc(decided, isOfPath) {

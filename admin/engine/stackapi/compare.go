@@ -23,11 +23,14 @@ import (
 	"skep/store/volumes"
 )
 
-// Only an admin may read the files of nodes and volumes, but an operator's deploy must also know whether its edits will
-// be applied. The manager therefore compares for it, within the stack's own mounts. Like a plan, which says whether a
-// secret has the data that was sent, a comparison is audited.
+// Before a deploy, the client compares the checkout with the files in the stack's volumes and bind mounts, to learn
+// whether its changes will be applied. Only admins may read those files, so for an operator the manager does the
+// comparison. It is limited to the stack's own mounts, and only confirms sizes and hashes that the caller already
+// knows. That still reveals something, as does a plan that says whether a secret has the data that was sent, so both
+// are audited.
 
-// compare replies how a checkout compares with one of a stack's folders.
+// compare compares the files of a checkout with one of a stack's volumes or bind mounts. It queries the node with an
+// admin's role, after compareVolume or compareBind has checked that the request stays within the stack.
 func (a *API) compare(w http.ResponseWriter, r *http.Request) error {
 	req, err := httpapi.Decode[api.FolderComparison](r)
 	if err != nil {
@@ -54,6 +57,7 @@ func (a *API) compare(w http.ResponseWriter, r *http.Request) error {
 	return httpapi.WriteJSON(w, http.StatusOK, state)
 }
 
+// compareVolume compares with a volume, which must hold a project directory or file of the stack.
 func (a *API) compareVolume(ctx context.Context, s *store.Snapshot, stack string, req api.FolderComparison) (state filetree.State, _ error) {
 	v := volumes.Named(s, req.Volume)
 	isFolder := v != nil && (v.Labels[labelspec.Folder] != "" || v.Labels[labelspec.File] != "")
@@ -68,13 +72,15 @@ func (a *API) compareVolume(ctx context.Context, s *store.Snapshot, stack string
 	return state, err
 }
 
+// compareBind compares with files on a node, which must be within the stack's bind mounts. A request for a single path
+// with a trailing slash lists that directory, which is allowed only for a read-only mount.
 func (a *API) compareBind(ctx context.Context, s *store.Snapshot, stack string, req api.FolderComparison) ([]filetree.File, error) {
 	var sources, listable []string
 	for svc := range s.Services.All() {
 		if svc.Spec.Labels[api.StackLabel] == stack {
 			for _, p := range bindpaths.Of(s, svc.Spec.Labels, &svc.Spec.TaskTemplate) {
 				sources = append(sources, path.Clean(p.Source))
-				if p.ReadOnly { // the names of uploads may be secret
+				if p.ReadOnly { // tasks write to the other mounts, and the names of their files may be confidential
 					listable = append(listable, path.Clean(p.Source)+"/")
 				}
 			}
@@ -86,7 +92,8 @@ func (a *API) compareBind(ctx context.Context, s *store.Snapshot, stack string, 
 		err := a.post(ctx, route, req.Files, &files)
 		return files, err
 	}
-	// The node is also asked for the directories between a mount and each file, which a task may have made links.
+	// A task may have replaced a directory in the mount with a symbolic link that points outside it. So we also query
+	// the directories between the mount and each file, and drop the files below any link.
 	asked := slices.Clone(req.Files)
 	between := map[string]bool{}
 	for _, f := range req.Files {
@@ -110,7 +117,8 @@ func (a *API) compareBind(ctx context.Context, s *store.Snapshot, stack string, 
 	return onlyConfirmed(files, req.Files), nil
 }
 
-// onlyConfirmed returns the asked files among those of a node. Each has its size and hash only if the caller knows them.
+// onlyConfirmed returns those of a node's files that the caller has asked about. A size or hash that differs from the
+// caller's is removed, so the caller learns only that it differs.
 func onlyConfirmed(files, asked []filetree.File) (confirmed []filetree.File) {
 	known := map[string]filetree.File{}
 	for _, f := range asked {

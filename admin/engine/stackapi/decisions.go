@@ -11,7 +11,8 @@ import (
 	"skep/store/object"
 )
 
-// showDecisions replies with what the deploys of a stack have settled. That is nothing for an unknown stack.
+// showDecisions replies with a stack's decisions: the choices of earlier deploys that later ones must keep, such as
+// what each mount has become. For an unknown stack they are empty.
 func (a *API) showDecisions(w http.ResponseWriter, r *http.Request) error {
 	s, err := a.State.Read(r.Context())
 	if err != nil {
@@ -20,7 +21,7 @@ func (a *API) showDecisions(w http.ResponseWriter, r *http.Request) error {
 	return httpapi.WriteJSON(w, http.StatusOK, swarmstate.Decisions(s, r.PathValue("name")))
 }
 
-// checkDecisions refuses decisions of a client that no deploy could have made.
+// checkDecisions validates the decisions that a client has sent.
 func checkDecisions(sent object.Decisions) error {
 	switch sent.ReadAs {
 	case "", object.ComposeProject, object.SwarmStackFile:
@@ -29,18 +30,18 @@ func checkDecisions(sent object.Decisions) error {
 	return httpapi.Invalid("Decided.ReadAs: %.40q is neither %s nor %s", sent.ReadAs, object.ComposeProject, object.SwarmStackFile)
 }
 
-// merged returns a stack's decisions after a deploy whose client has sent some. An older client sends none, so they
-// are read from its specs, and given as shown.
-func merged(before, sent, shown object.Decisions) object.Decisions {
+// mergedDecisions returns a stack's decisions after a deploy. An older client sends none, so the caller also passes
+// inferred, the decisions that can be derived from the specs.
+func mergedDecisions(before, sent, inferred object.Decisions) object.Decisions {
 	after := before
 	after.DependsOn = sent.DependsOn
-	if before.ReadAs != object.ComposeProject { // a project stays one
-		after.ReadAs = cmp.Or(sent.ReadAs, shown.ReadAs)
+	if before.ReadAs != object.ComposeProject { // a Compose project never becomes a stack file again
+		after.ReadAs = cmp.Or(sent.ReadAs, inferred.ReadAs)
 	}
 	return after
 }
 
-// putDecisions stores the decisions of a stack, unless it has them already.
+// putDecisions stores the decisions of a stack, unless they are unchanged.
 func putDecisions(tx *store.Tx, next *object.StackDecisions) {
 	old, exists := tx.Base().StackDecisions.Get(next.ID)
 	if !exists {

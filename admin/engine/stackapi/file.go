@@ -21,14 +21,14 @@ import (
 	"skep/store/object"
 )
 
-// The swarm keeps the Compose file that each stack was last deployed from, so that users can see it and deploy it
-// again. The file is normally a part of the stack's last release. If the stack was deployed without a stored release,
-// by an older client or below the format level for releases, the file is sent afterwards and kept in an
-// [object.Stack]. Nothing that runs depends on the file, so a reason for not keeping it is a field of the reply, and
-// no error.
+// The swarm stores the Compose file that each stack was last deployed from, so that users can view it and deploy it
+// again. The file is normally part of the stack's last release. If the stack was deployed without a stored release, by
+// an older client or below the format level for releases, the file is sent afterwards and stored in an [object.Stack].
+// Nothing that runs depends on the file, so if it cannot be stored, the reply gives the reason in a field, and the
+// request does not fail.
 
-// showFile replies with the file that a stack was last deployed from. Viewers may read it, as they may
-// the variables of services.
+// showFile replies with the file that a stack was last deployed from. Viewers may read it, just as they may read the
+// environment variables of services.
 func (a *API) showFile(w http.ResponseWriter, r *http.Request) error {
 	s, err := a.State.Read(r.Context())
 	if err != nil {
@@ -40,7 +40,7 @@ func (a *API) showFile(w http.ResponseWriter, r *http.Request) error {
 	current := digests(s, name)
 	// Storing a release deletes the object.Stack, so if that exists, it is newer than the last release.
 	if o, ok := s.Stacks.Get(name); ok && len(current) > 0 {
-		file = api.StackFile{Compose: o.Compose, By: o.By, Deployed: o.UpdatedAt, Since: changes(o.Services, current)}
+		file = api.StackFile{Compose: o.Compose, By: o.By, Deployed: o.UpdatedAt, Since: changesBetween(o.Services, current)}
 		file.Variables, file.Missing = variablesFor(o.Variables, role)
 	} else if last := release.LastOfFile(s.History(name)); last != nil {
 		file = fileOf(s, last)
@@ -53,20 +53,23 @@ func (a *API) showFile(w http.ResponseWriter, r *http.Request) error {
 	return httpapi.WriteJSON(w, http.StatusOK, file)
 }
 
-// fileOf returns the file of a release. A release whose author may not replace the file has that of an earlier one, so
-// the author, the time and the changes since come from there.
+// fileOf returns the Compose file of a release, with its author, its time, and the changes to the stack since. If the
+// author of a release was not allowed to replace the file (see [whyNotReplaced]), the release has inherited the
+// previous one. fileOf therefore searches backwards for the release that first had the file.
 func fileOf(s *store.Snapshot, last *object.Release) api.StackFile {
 	file := api.StackFile{Compose: last.Compose}
 	newest := last.Number
 	for _, r := range slices.Backward(s.History(last.Stack)) {
-		if r.Number > newest || r.IsRecorded() && r != last {
+		isOtherRecorded := r.IsRecorded() && r != last // it only has a copy of the file
+		if r.Number > newest || isOtherRecorded {
 			continue
 		}
 		if r.Compose != last.Compose {
 			break
 		}
 		role, err := admin.ParseRole(r.Role)
-		hasOrigin := r.IsRollback() && whyNotReplaced(s, r.Stack, admin.Operator) != "" // even an admin's rollback may return to such a release
+		// Even an admin's rollback may return to a release that inherited its file, so the search continues at its origin.
+		hasOrigin := r.IsRollback() && whyNotReplaced(s, r.Stack, admin.Operator) != ""
 		isInherited := err == nil && r.Number > 1 && whyNotReplaced(s, r.Stack, role) != ""
 		if hasOrigin {
 			newest = r.Origin
@@ -77,7 +80,7 @@ func fileOf(s *store.Snapshot, last *object.Release) api.StackFile {
 			return file
 		}
 	}
-	// The release that brought the file has expired, so every service may have changed since.
+	// The release that first had the file has expired, so every service may have changed since.
 	for _, spec := range last.Specs() {
 		file.Since = append(file.Since, api.StackStep{Kind: "service", Name: spec.Name, Action: api.StepUpdate})
 	}
@@ -117,7 +120,7 @@ func (a *API) keep(ctx context.Context, name string, sent api.StackFile) (reply 
 			o.Variables = nil
 			reply.VariablesNotKept = why
 		}
-		return put(tx, o)
+		return putStackFile(tx, o)
 	})
 	if err == nil {
 		stackhistory.Sweep(ctx, a.State) // the stack may have been removed meanwhile
@@ -136,8 +139,8 @@ func whyNotReplaced(s *store.Snapshot, name string, role admin.Role) string {
 	return ""
 }
 
-// put creates or replaces the record of a stack's file.
-func put(tx *store.Tx, o *object.Stack) error {
+// putStackFile creates or replaces the record of a stack's Compose file.
+func putStackFile(tx *store.Tx, o *object.Stack) error {
 	if len(o.Services) == 0 {
 		return errkind.Errorf(errdefs.ErrNotFound, "stack %.200s has no services: deploy it first", o.ID)
 	}

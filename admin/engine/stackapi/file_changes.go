@@ -13,6 +13,9 @@ import (
 	"skep/store/object"
 )
 
+// A Compose file that is stored without a release goes out of date when somebody changes the stack's services. It is
+// therefore stored with a digest of each service, from which the later changes can be listed.
+
 // digests returns the digests of a stack's services, by their names.
 func digests(s *store.Snapshot, name string) map[string]string {
 	all := map[string]string{}
@@ -25,7 +28,7 @@ func digests(s *store.Snapshot, name string) map[string]string {
 }
 
 // specDigest covers the fields that are set, so a version that knows more fields gets the same one. It
-// leaves out the count of restarts, and the platforms, which clients list in different ways.
+// leaves out the counter of forced updates, and the platforms, which clients list in different ways.
 func specDigest(spec swarm.ServiceSpec) string {
 	spec = object.Copy(spec)
 	spec.TaskTemplate.ForceUpdate = 0
@@ -39,8 +42,8 @@ func specDigest(spec swarm.ServiceSpec) string {
 	return fmt.Sprintf("%.16x", sha256.Sum256(text))
 }
 
-// changes returns what happened to the services between two results of [digests].
-func changes(then, now map[string]string) (steps []api.StackStep) {
+// changesBetween returns what happened to the services between two results of [digests].
+func changesBetween(then, now map[string]string) (steps []api.StackStep) {
 	all := maps.Clone(now)
 	maps.Copy(all, then)
 	for _, name := range slices.Sorted(maps.Keys(all)) {

@@ -41,8 +41,8 @@ func (a *API) showHistory(w http.ResponseWriter, r *http.Request) error {
 	history := api.History{Releases: []api.Release{}, Version: versionOf(releases), NotStored: whyNotStored(s)}
 	now := swarmstate.Stack(s, name)
 	for _, each := range releases {
-		isUnderWay := each.Outcome == object.Deploying && each.Begun
-		if isUnderWay && s.Cluster().Level() < api.DecisionsLevel { // it cannot store which states are routine
+		isRunning := each.Outcome == object.Deploying && each.Begun
+		if isRunning && s.Cluster().Level() < api.DecisionsLevel { // the field Routine cannot be stored, so compute it now
 			each = release.Progress(each, now)
 		}
 		history.Releases = append(history.Releases, release.View(each))
@@ -50,7 +50,7 @@ func (a *API) showHistory(w http.ResponseWriter, r *http.Request) error {
 	if httpapi.Flag(r, "images") {
 		var lookups sync.WaitGroup
 		for i, each := range releases {
-			lookups.Go(func() { history.Releases[i].Lost = a.whyLost(r.Context(), s, release.Whole(each, releases)) })
+			lookups.Go(func() { history.Releases[i].Lost = a.whyImageMissing(r.Context(), s, release.Whole(each, releases)) })
 		}
 		lookups.Wait()
 	}
@@ -63,14 +63,15 @@ func (a *API) showHistory(w http.ResponseWriter, r *http.Request) error {
 	return httpapi.WriteJSON(w, http.StatusOK, history)
 }
 
-// whyLost returns which image a rollback to a release would not find, or "". It changes the steps of r.
-func (a *API) whyLost(ctx context.Context, s *store.Snapshot, r *object.Release) string {
+// whyImageMissing checks that the images of a release are still available for a rollback. It returns the error for one
+// that is not, or "". It modifies the steps of r.
+func (a *API) whyImageMissing(ctx context.Context, s *store.Snapshot, r *object.Release) string {
 	for i := range r.Steps {
 		if step := &r.Steps[i]; step.Spec != nil {
 			step.Auth = loginFor(s, step)
 		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, 10*time.Second) // a registry may not answer
+	ctx, cancel := context.WithTimeout(ctx, 10*time.Second) // a registry may not respond
 	defer cancel()
 	plan := swarmapi.CheckedPlan{State: s}
 	plan.Release = r

@@ -19,24 +19,25 @@ import (
 )
 
 // A deploy must finish even if its client disconnects or the leader changes. The API therefore only stores a release,
-// and the loop in this file carries it out on the leader, with one goroutine for each stack. Progress is saved in the
-// release, so the next leader continues where this one has stopped.
+// and the loop in this file runs it on the leader, with one goroutine for each stack. Progress is saved in the release,
+// so the next leader continues where this one has stopped.
 
 // retryPause is the delay before a worker that has failed is started again.
 const retryPause = time.Second
 
-// errOver stops a worker whose release has been superseded or removed.
-var errOver = errors.New("the release is over")
+// errSuperseded stops a worker whose release has been superseded, changed or removed.
+var errSuperseded = errors.New("the release was superseded or removed")
 
-// worker is the goroutine that carries out, or rolls back, the last release of one stack.
+// worker is the goroutine that runs, or rolls back, the last release of one stack.
 type worker struct {
 	release *object.Release
 	stop    context.CancelFunc
 	done    chan struct{}
 }
 
-// CarryOut runs the last release of each stack until it has an outcome, and rolls back the failed releases that are
-// atomic. It also finds the nodes that have the paths of bind mounts. It returns when ctx ends.
+// CarryOut runs the last release of each stack until it has an outcome, and rolls back failed releases that were
+// deployed with --atomic. It also keeps track of which nodes have the paths of bind mounts. It returns when ctx is
+// done.
 func (a *API) CarryOut(ctx context.Context, s store.Proposer) error {
 	workers := map[string]*worker{}
 	var running sync.WaitGroup
@@ -116,7 +117,7 @@ func (a *API) work(ctx context.Context, s store.Proposer, r *object.Release) {
 	} else {
 		err = a.undo(ctx, s, r)
 	}
-	wasStopped := ctx.Err() != nil || errors.Is(err, errOver)
+	wasStopped := ctx.Err() != nil || errors.Is(err, errSuperseded)
 	if err != nil && !wasStopped {
 		a.State.Logger.WarnContext(ctx, "release interrupted by an error; retrying", "stack", r.Stack, "release", r.Number, "err", err)
 		_ = pace.Pause(ctx, retryPause) // the loop notices the end of ctx
@@ -133,14 +134,15 @@ func asAuthor(ctx context.Context, r *object.Release, restricted bool) context.C
 	return admin.WithPrincipal(ctx, admin.Principal{Name: r.By, Transport: "release", Detail: r.ID, Role: role})
 }
 
-// run carries out a release through this node's own API, and saves its progress in the store. It changes r.
+// run runs a release through this node's own API, and saves its progress in the store. It modifies r.
 func (a *API) run(ctx context.Context, s store.Proposer, r *object.Release) error {
 	self, err := a.client()
 	if err != nil {
 		return err
 	}
-	// "secret update", and the further requests of a recorded deploy, change the specs of the stored release. This
-	// worker then ends, and the next one reads them.
+	// The specs of the stored release can change while it runs: through "secret update", or when further requests are
+	// added to a recorded release. saved is compared with the stored release to detect that. This worker then exits,
+	// and the next one reads the new specs.
 	saved := object.Copy(r)
 	runner := release.Runner{
 		Look: func(context.Context) (release.State, error) {
@@ -152,7 +154,7 @@ func (a *API) run(ctx context.Context, s store.Proposer, r *object.Release) erro
 		},
 		Send: func(ctx context.Context, step *object.ReleaseStep, now release.State) error {
 			if !release.Repeats(currentVersion(s.Snapshot(), r), saved) {
-				return errOver
+				return errSuperseded
 			}
 			// An admin's rollback must not give an admin's rights to a spec that was written without them.
 			ctx = asAuthor(release.Sending(ctx, r, step), r, step.Restricted && r.IsRollback())
@@ -162,15 +164,17 @@ func (a *API) run(ctx context.Context, s store.Proposer, r *object.Release) erro
 		Save: func(ctx context.Context, r *object.Release) error {
 			before := saved
 			saved = object.Copy(r)
-			var missed missedEdits
+			var unapplied unappliedChanges
 			if r.Outcome != object.Deploying {
-				missed = a.findMissedEdits(ctx, s.Snapshot(), r)
+				unapplied = a.findUnappliedChanges(ctx, s.Snapshot(), r)
 			}
 			return updateRelease(ctx, s, before, func(stored *object.Release) {
-				missed.noteIn(stored, s.Snapshot().Cluster().Level())
-				stored.Steps, stored.Begun, stored.Since = object.Copy(r.Steps), r.Begun, r.Since
+				unapplied.addTo(stored, s.Snapshot().Cluster().Level())
+				stored.Steps = object.Copy(r.Steps)
+				stored.Begun = r.Begun
+				stored.Since = r.Since
 				stored.Outcome, stored.Error, stored.Ended = r.Outcome, r.Error, r.Ended
-				stored.Warnings = slices.Concat(stored.Warnings, r.Warnings[len(before.Warnings):]) // those of the outcome
+				stored.Warnings = slices.Concat(stored.Warnings, r.Warnings[len(before.Warnings):]) // only those added since the last save
 				mayNeedRollback := r.Outcome == object.Deploying || r.Outcome == object.Failed
 				stored.Atomic = stored.Atomic && mayNeedRollback
 			})
@@ -179,16 +183,17 @@ func (a *API) run(ctx context.Context, s store.Proposer, r *object.Release) erro
 	return runner.Run(ctx, r)
 }
 
-// undo rolls a stack back after its atomic release has failed. If the rollback is refused, undo adds the reason to
-// the release and clears Atomic, so that it is not tried again. A passing error is returned, and leads to a retry.
+// undo rolls a stack back after its atomic release has failed. If the rollback is rejected, undo adds the reason to the
+// release and clears Atomic, so that it is not tried again. A temporary error is returned instead, so the rollback is
+// retried.
 func (a *API) undo(ctx context.Context, s store.Proposer, r *object.Release) error {
-	// Nobody can be asked, so the target is named even if it is in doubt.
+	// There is no user to ask, so we specify the target explicitly. That skips the check that rejects a doubtful one.
 	target := release.Previous(s.Snapshot().History(r.Stack), release.State{})
 	// If the release has switched a volume, --atomic has asked to undo that too.
 	request := api.RollbackRequest{From: r.Number, To: numberOf(target), SwitchVolumes: true}
 	_, err := a.rollBack(asAuthor(ctx, r, false), r.Stack, request)
-	isPassing := ctx.Err() != nil || errdefs.IsUnavailable(err)
-	if err == nil || isPassing {
+	isTemporary := ctx.Err() != nil || errdefs.IsUnavailable(err)
+	if err == nil || isTemporary {
 		return err
 	}
 	return updateRelease(ctx, s, r, func(stored *object.Release) {
@@ -198,13 +203,13 @@ func (a *API) undo(ctx context.Context, s store.Proposer, r *object.Release) err
 }
 
 // updateRelease applies f to the stored form of a release, and repeats that after a conflicting write. It returns
-// errOver if the release is no longer the last of its stack, or has other specs than r.
+// errSuperseded if the release is no longer the last of its stack, or has other specs than r.
 func updateRelease(ctx context.Context, s store.Proposer, r *object.Release, f func(stored *object.Release)) error {
 	for {
 		snap := s.Snapshot()
 		stored := object.Copy(currentVersion(snap, r))
 		if !release.Repeats(stored, r) {
-			return errOver
+			return errSuperseded
 		}
 		f(stored)
 		object.Lower(stored, snap.Cluster().Level())

@@ -19,7 +19,7 @@ import (
 	"skep/store/volumes"
 )
 
-// compareTimeout limits how long the outcome of a release waits for the homes of its folders.
+// compareTimeout limits how long we wait for home nodes to compare the files in their volumes.
 const compareTimeout = 10 * time.Second
 
 // mergedMounts returns what a stack stores about its mounts after a deploy.
@@ -30,13 +30,14 @@ func mergedMounts(before, sent object.Decisions, role admin.Role) []object.Mount
 	if role >= admin.Admin {
 		return sent.Mounts
 	}
-	// An admin's next deploy mounts the node's path that is stored here, so nobody else may choose one.
+	// An admin's next deploy bind-mounts the host path that is stored here, so other roles must not be able to change
+	// it. Their bind mounts are ignored, and the stored ones are kept.
 	isBind := func(m object.MountDecision) bool { return m.As == object.MountBind }
 	binds := slices.DeleteFunc(slices.Clone(before.Mounts), func(m object.MountDecision) bool { return !isBind(m) })
 	return append(slices.DeleteFunc(slices.Clone(sent.Mounts), isBind), binds...)
 }
 
-// createVolumes creates the named volumes of a file that are to be volumes of the swarm.
+// createVolumes creates the named volumes of a Compose file that become swarm volumes, and chooses their home nodes.
 func (a *API) createVolumes(ctx context.Context, wanted api.StackObjects) error {
 	self, err := a.client()
 	if err != nil {
@@ -47,7 +48,7 @@ func (a *API) createVolumes(ctx context.Context, wanted api.StackObjects) error 
 			return fmt.Errorf("create volume %s: %w", v.Name, err)
 		}
 	}
-	for _, v := range wanted.Volumes { // only now is it known which services they link
+	for _, v := range wanted.Volumes { // after all exist, because services that share volumes must run on one node
 		if err = a.Services.Volumes.Place(ctx, v.Name, wanted.Services); err != nil {
 			return err
 		}
@@ -55,20 +56,23 @@ func (a *API) createVolumes(ctx context.Context, wanted api.StackObjects) error 
 	return nil
 }
 
-// missedEdits describes what the folders of a release lack of the versions that it carries.
-type missedEdits struct {
-	// volumes have met a task's change, and withheld has a sentence for each.
+// unappliedChanges describes the changes to project directories that a release has uploaded, but that were not applied
+// to their volumes.
+type unappliedChanges struct {
+	// volumes are those in which a task has changed the same files. withheld has a message for each.
 	volumes, withheld []string
 	// warnings name the ignored files that were left out, and the files that were not removed.
 	warnings []string
 }
 
-// findMissedEdits asks the homes of a release's folders, which know the answer only once the tasks have started. A home
-// that cannot tell is passed over.
-func (a *API) findMissedEdits(ctx context.Context, s *store.Snapshot, r *object.Release) (missed missedEdits) {
+// findUnappliedChanges queries the home node of each volume that holds a project directory of the release. The result
+// is known only after the tasks have started, because that is when the changes are applied. A home node that is down or
+// returns an error is skipped.
+func (a *API) findUnappliedChanges(ctx context.Context, s *store.Snapshot, r *object.Release) (unapplied unappliedChanges) {
 	ctx, cancel := context.WithTimeout(ctx, compareTimeout)
 	defer cancel()
-	// The question changes nothing, and the answer has only names of the release's own files.
+	// The query needs an admin's role. That is safe: it changes nothing, and the reply names only the release's own
+	// files.
 	ctx = admin.WithPrincipal(ctx, admin.Principal{Name: r.By, Transport: "release", Detail: r.ID, Role: admin.Admin})
 	asked := map[string]bool{}
 	for _, step := range r.Steps {
@@ -85,28 +89,29 @@ func (a *API) findMissedEdits(ctx context.Context, s *store.Snapshot, r *object.
 			}
 			asked[name] = true
 			folder := cmp.Or(v.Labels[labelspec.Folder], v.Labels[labelspec.File], name)
-			change := cmp.Or(a.tryMerge(ctx, name, version), &filetree.Change{})
+			change := cmp.Or(a.pendingChange(ctx, name, version), &filetree.Change{})
 			if len(change.Spared) > 0 && len(change.Conflicts) == 0 {
-				missed.warnings = append(missed.warnings, filetree.SparedWarning(folder, change.Spared))
+				unapplied.warnings = append(unapplied.warnings, filetree.SparedWarning(folder, change.Spared))
 			}
 			switch {
 			case len(change.Conflicts) > 0:
-				missed.volumes = append(missed.volumes, name)
+				unapplied.volumes = append(unapplied.volumes, name)
 				text := filetree.Withheld(folder, change.Conflicts)
-				if r.IsRollback() { // a deploy's client has the remedy
+				if r.IsRollback() { // for a deploy, the client prints this advice itself
 					text += ". " + filetree.ConflictAdvice
 				}
-				missed.withheld = append(missed.withheld, text)
+				unapplied.withheld = append(unapplied.withheld, text)
 			case len(change.LeftOut) > 0:
-				missed.warnings = append(missed.warnings, filetree.StaleWarning(folder, change.LeftOut))
+				unapplied.warnings = append(unapplied.warnings, filetree.StaleWarning(folder, change.LeftOut))
 			}
 		}
 	}
-	return missed
+	return unapplied
 }
 
-// noteIn adds the missed edits to a release. Below the format level of their fields they are all warnings.
-func (m missedEdits) noteIn(r *object.Release, level object.Format) {
+// addTo records the unapplied changes in a release. If the swarm's format level is too low for the fields Withheld and
+// Unarrived, they are all stored as warnings.
+func (m unappliedChanges) addTo(r *object.Release, level object.Format) {
 	add := func(list *[]string, texts []string) {
 		for _, text := range slices.Sorted(slices.Values(texts)) {
 			if !slices.Contains(*list, text) {
@@ -123,19 +128,21 @@ func (m missedEdits) noteIn(r *object.Release, level object.Format) {
 	add(&r.Unarrived, m.volumes)
 }
 
-// stillWithheld asks again for a deploy that changes no service, and so is not carried out. Its client may lack the
-// right to ask.
-func (a *API) stillWithheld(ctx context.Context, s *store.Snapshot, r *object.Release) missedEdits {
+// stillWithheld checks whether the changes that the last release could not apply are still unapplied. It is for a
+// deploy that changes no service: the leader does not run that one, so nothing else would report them, and the client
+// may not be allowed to query the nodes.
+func (a *API) stillWithheld(ctx context.Context, s *store.Snapshot, r *object.Release) unappliedChanges {
 	last := s.LastRelease(r.Stack)
 	hasWithheld := last != nil && len(last.Withheld) > 0
 	if !hasWithheld || slices.ContainsFunc(r.Steps, func(step object.ReleaseStep) bool { return step.Changes() }) {
-		return missedEdits{}
+		return unappliedChanges{}
 	}
-	return a.findMissedEdits(ctx, s, r)
+	return a.findUnappliedChanges(ctx, s, r)
 }
 
-// tryMerge returns what a version would still change in a volume. It is nil if the volume has all of it, or after an error.
-func (a *API) tryMerge(ctx context.Context, volume, version string) *filetree.Change {
+// pendingChange returns what applying a version would still change in a volume, without applying it. It returns nil if
+// the volume has all of the version, or after an error.
+func (a *API) pendingChange(ctx context.Context, volume, version string) *filetree.Change {
 	var state filetree.State
 	_ = a.post(ctx, api.VolumeComparePath+"?volume="+url.QueryEscape(volume), filetree.Question{Version: version, Merge: true}, &state) // state stays empty
 	return state.Change

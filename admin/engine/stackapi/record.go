@@ -25,45 +25,46 @@ func numberOf(r *object.Release) uint64 {
 	return r.Number
 }
 
-// progressOf returns a text that changes when a stack gets another release, or its last release sends a step. A plan
-// from before that would take the services for what they no longer are.
-func progressOf(s *store.Snapshot, stack string) string {
+// stackFingerprint returns a string that changes when a stack gets another release, or one of its services changes. A
+// plan that was made under another fingerprint is based on outdated services.
+func stackFingerprint(s *store.Snapshot, stack string) string {
 	return fmt.Sprint(numberOf(s.LastRelease(stack)), digests(s, stack))
 }
 
-// errOvertaken is the cause of a refusal that a new plan may not meet.
-var errOvertaken = errkind.Errorf(errdefs.ErrConflict, "changed the stack first")
+// errStalePlan means that the stack changed between planning a release and storing it. Planning again may succeed.
+var errStalePlan = errkind.Errorf(errdefs.ErrConflict, "changed the stack first")
 
-func overtaken(stack string) error {
-	return fmt.Errorf("another release of stack %s %w: check 'skep stack history %[1]s', and try again", stack, errOvertaken)
+func stalePlanError(stack string) error {
+	return fmt.Errorf("another release of stack %s %w: check 'skep stack history %[1]s', and try again", stack, errStalePlan)
 }
 
-// maxPlans limits how often a deploy or a rollback is planned while others overtake it.
+// maxPlans limits how often a deploy or a rollback is planned again because of concurrent ones.
 const maxPlans = 5
 
-// replanning calls f again as long as another release overtakes its plan.
-func replanning(f func() (api.ReleaseReply, error)) (reply api.ReleaseReply, err error) {
+// retryStalePlans calls f until it returns something other than [errStalePlan], at most [maxPlans] times.
+func retryStalePlans(f func() (api.ReleaseReply, error)) (reply api.ReleaseReply, err error) {
 	for range maxPlans {
-		if reply, err = f(); !errors.Is(err, errOvertaken) {
+		if reply, err = f(); !errors.Is(err, errStalePlan) {
 			break
 		}
 	}
 	return reply, err
 }
 
-// record stores a planned release for the leader. If the swarm cannot store it, or the leader would have nothing to
-// do, the reply has the release in Run, and the client runs it. decided is nil for a rollback.
+// record stores a planned release for the leader to run. If the swarm cannot store it, or the leader would have nothing
+// to do, the reply has the release in Run, and the client runs it. decided is nil for a rollback.
 func (a *API) record(ctx context.Context, plan swarmapi.CheckedPlan, decided *object.StackDecisions) (reply api.ReleaseReply, err error) {
-	planned, caller := plan.Release, admin.Caller(ctx)
+	planned := plan.Release
+	caller := admin.Caller(ctx)
 	planned.By, planned.Role = cmp.Or(caller.Name, caller.Role.String()), caller.Role.String()
 	for i := range plan.Steps {
 		plan.Steps[i].Body = nil // only the previews of older dashboards need the specs in the reply
 	}
 	err = a.State.Change(ctx, func(s *store.Snapshot, tx *store.Tx) error {
-		if progressOf(s, planned.Stack) != progressOf(plan.State, planned.Stack) {
-			return overtaken(planned.Stack)
+		if stackFingerprint(s, planned.Stack) != stackFingerprint(plan.State, planned.Stack) {
+			return stalePlanError(planned.Stack)
 		}
-		if err := keepPayloads(tx, planned); err != nil {
+		if err := requirePayloads(tx, planned); err != nil {
 			return err
 		}
 		reply = api.ReleaseReply{Steps: plan.Steps, Notes: plan.Notes, Warnings: plan.Warnings, Withheld: planned.Withheld}
@@ -93,9 +94,9 @@ func forClient(planned *object.Release) *object.Release {
 	return &r
 }
 
-// keepPayloads makes a transaction depend on the secrets and configs of a release. A deploy through another manager may
-// have replaced one since the plan, and a version that nothing uses is deleted at once.
-func keepPayloads(tx *store.Tx, r *object.Release) error {
+// requirePayloads makes a transaction fail unless the secrets and configs of a release still exist. A deploy through
+// another manager may have replaced one since the plan, and a version that nothing uses is deleted at once.
+func requirePayloads(tx *store.Tx, r *object.Release) error {
 	for _, spec := range r.Specs() {
 		for _, id := range object.PayloadIDs(spec.TaskTemplate.ContainerSpec) {
 			if secret, ok := tx.Base().Secrets.Get(id); ok {
@@ -103,7 +104,7 @@ func keepPayloads(tx *store.Tx, r *object.Release) error {
 			} else if config, ok := tx.Base().Configs.Get(id); ok {
 				tx.There(config)
 			} else {
-				return overtaken(r.Stack)
+				return stalePlanError(r.Stack)
 			}
 		}
 	}

@@ -26,9 +26,9 @@ import (
 )
 
 // rollBack returns a stack to an earlier release. A rollback is itself a new release, with the specs and the file of
-// the earlier one, so it is planned, checked and carried out like a deploy.
+// the earlier one, so it is planned, checked and run like a deploy.
 func (a *API) rollBack(ctx context.Context, stack string, req api.RollbackRequest) (api.ReleaseReply, error) {
-	return replanning(func() (api.ReleaseReply, error) { return a.planRollback(ctx, stack, req) })
+	return retryStalePlans(func() (api.ReleaseReply, error) { return a.planRollback(ctx, stack, req) })
 }
 
 func (a *API) planRollback(ctx context.Context, stack string, req api.RollbackRequest) (reply api.ReleaseReply, _ error) {
@@ -41,8 +41,8 @@ func (a *API) planRollback(ctx context.Context, stack string, req api.RollbackRe
 		return reply, err
 	}
 	last := s.LastRelease(stack)
-	isUnderWay := last.Outcome == object.Deploying && last.Origin == cmp.Or(target.Origin, target.Number)
-	if isUnderWay && !req.StopJobs {
+	isRunning := last.Outcome == object.Deploying && last.Origin == cmp.Or(target.Origin, target.Number)
+	if isRunning && !req.StopJobs { // the same rollback is already running, so the client can follow that one
 		return api.ReleaseReply{Number: last.Number, To: target.Number, Steps: release.Planned{Release: last}.Steps()}, nil
 	}
 	// Add the specs of the services that ran at the time, but were not in that release's file.
@@ -52,11 +52,11 @@ func (a *API) planRollback(ctx context.Context, stack string, req api.RollbackRe
 		return reply, fmt.Errorf("nothing is rolled back to release %d: %w", target.Number, err)
 	}
 	if numberOf(plan.State.LastRelease(stack)) != numberOf(s.LastRelease(stack)) {
-		return reply, overtaken(stack) // the target was chosen from a history that has changed since
+		return reply, stalePlanError(stack) // the target was chosen from a history that has changed since
 	}
 	r := plan.Release
 	if !req.SwitchVolumes {
-		if err = a.refuseSwitches(ctx, plan, target.Number); err != nil {
+		if err = a.rejectVolumeSwitches(ctx, plan, target.Number); err != nil {
 			return reply, err
 		}
 	}
@@ -85,8 +85,9 @@ func (a *API) planRollback(ctx context.Context, stack string, req api.RollbackRe
 	return reply, err
 }
 
-// refuseSwitches returns an error if a rollback would take a service from its data to older data.
-func (a *API) refuseSwitches(ctx context.Context, plan swarmapi.CheckedPlan, target uint64) error {
+// rejectVolumeSwitches returns an error if a rollback would switch a service from its current data to older data.
+// Leaving a volume that no task has written to loses nothing, and is allowed.
+func (a *API) rejectVolumeSwitches(ctx context.Context, plan swarmapi.CheckedPlan, target uint64) error {
 	stack := plan.Release.Stack
 	var switches []string
 	for _, s := range release.VolumeSwitches(plan.Release, swarmstate.Stack(plan.State, stack)) {
@@ -102,11 +103,12 @@ func (a *API) refuseSwitches(ctx context.Context, plan swarmapi.CheckedPlan, tar
 		strings.Join(switches, ", and "), stack, target)
 }
 
-// isUnwritten reports whether a volume is known to have nothing but what a deploy has put there, as a folder of code has.
+// isUnwritten reports whether a volume is known to contain only what deploys have put there, as is typical for a
+// directory of source code.
 func (a *API) isUnwritten(ctx context.Context, volume string) bool {
 	ctx, cancel := context.WithTimeout(ctx, compareTimeout)
 	defer cancel()
-	// Only admins may compare a volume. The question changes nothing, and an operator learns only this result.
+	// Only admins may compare a volume. The query changes nothing, and an operator learns only this result.
 	caller := admin.Caller(ctx)
 	caller.Role = admin.Admin
 	var state filetree.State
@@ -122,7 +124,7 @@ func targetOf(s *store.Snapshot, stack string, req api.RollbackRequest) (*object
 		return nil, errkind.Errorf(errdefs.ErrNotFound, "stack %.200s has no releases: %s. To roll back a single service, run 'skep service rollback'", stack, why)
 	}
 	if req.From != 0 && req.From != history[len(history)-1].Number {
-		return nil, overtaken(stack)
+		return nil, stalePlanError(stack)
 	}
 	if req.To == 0 {
 		if previous, doubt := release.RollbackTarget(swarmstate.Stack(s, stack)); previous != nil {

@@ -68,20 +68,20 @@ func (p inProcess) RoundTrip(r *http.Request) (resp *http.Response, err error) {
 		served.Body = http.NoBody
 	}
 	defer served.Body.Close()
-	w := &heldReply{header: http.Header{}, status: http.StatusOK}
+	w := &bufferedResponse{header: http.Header{}, status: http.StatusOK}
 	p.handler.ServeHTTP(w, served)
 	return &http.Response{StatusCode: w.status, Header: w.header, Body: io.NopCloser(&w.Buffer), ContentLength: int64(w.Len()), Request: r}, nil
 }
 
-// heldReply is an [http.ResponseWriter] that keeps the reply in memory.
-type heldReply struct {
+// bufferedResponse is an [http.ResponseWriter] that keeps the response in memory.
+type bufferedResponse struct {
 	bytes.Buffer
 	header http.Header
 	status int
 }
 
-func (w *heldReply) Header() http.Header    { return w.header }
-func (w *heldReply) WriteHeader(status int) { w.status = status }
+func (w *bufferedResponse) Header() http.Header    { return w.header }
+func (w *bufferedResponse) WriteHeader(status int) { w.status = status }
 
 // Flush is needed by the handlers that relay the reply of another node.
-func (*heldReply) Flush() {}
+func (*bufferedResponse) Flush() {}

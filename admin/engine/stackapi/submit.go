@@ -20,8 +20,8 @@ import (
 )
 
 // A deploy reaches a manager in one of two forms. The command line translates the Compose file itself, and sends the
-// specs of the services (submit). The dashboard sends the file, and the manager translates it (deployFile). Both end
-// in a release, the stored plan of the deploy, which the leader carries out.
+// specs of the services (submit). The dashboard sends the file, and the manager translates it (deployFile). Both
+// produce a release, the stored plan of the deploy, which the leader runs.
 
 // maxCommit limits the length of [api.ReleaseRequest.Commit].
 const maxCommit = 80
@@ -31,9 +31,11 @@ func (a *API) submit(ctx context.Context, stack string, req api.ReleaseRequest) 
 	if err := checkRequest(stack, req); err != nil {
 		return api.ReleaseReply{}, err
 	}
-	return replanning(func() (api.ReleaseReply, error) { return a.planDeploy(ctx, stack, req) })
+	return retryStalePlans(func() (api.ReleaseReply, error) { return a.planDeploy(ctx, stack, req) })
 }
 
+// planDeploy is one attempt of [API.submit]. It checks the whole request before it stores anything, then stores the
+// networks, secrets and configs, and finally the release.
 func (a *API) planDeploy(ctx context.Context, stack string, req api.ReleaseRequest) (api.ReleaseReply, error) {
 	want := release.Wanted{Stack: stack, Services: object.Copy(req.Services), Prune: req.Prune, Inactive: req.Inactive, Unset: req.Unset, StopJobs: req.StopJobs}
 	others := api.StackObjects{Networks: req.Networks, Secrets: req.Secrets, Configs: req.Configs}
@@ -41,18 +43,19 @@ func (a *API) planDeploy(ctx context.Context, stack string, req api.ReleaseReque
 	if err != nil {
 		return api.ReleaseReply{}, err
 	}
-	missed := a.stillWithheld(ctx, plan.State, plan.Release)
-	if err = checkComplete(req, plan, missed); err != nil {
+	unapplied := a.stillWithheld(ctx, plan.State, plan.Release)
+	if err = checkComplete(req, plan, unapplied); err != nil {
 		return api.ReleaseReply{}, err
 	}
-	ctx = context.WithoutCancel(ctx) // everything is there, so the client is no longer needed
+	ctx = context.WithoutCancel(ctx) // the request is complete, so finish even if the client disconnects
 	a.storing.Lock()
 	defer a.storing.Unlock()
 	if plan, err = a.upload(ctx, plan, want, others); err != nil {
 		return api.ReleaseReply{}, err
 	}
 	r := plan.Release
-	r.Mounts, r.Atomic, r.AtOnce = req.Mounts, req.Atomic, req.AtOnce
+	r.Mounts = req.Mounts
+	r.Atomic, r.AtOnce = req.Atomic, req.AtOnce
 	for i := range r.Steps {
 		if spec := r.Steps[i].Spec; spec != nil {
 			r.Steps[i].Auth = req.Logins.For(spec.TaskTemplate.ContainerSpec.Image)
@@ -61,12 +64,12 @@ func (a *API) planDeploy(ctx context.Context, stack string, req api.ReleaseReque
 	notKept := attachFile(plan.State, r, req.File, admin.Caller(ctx).Role)
 	r.Withheld = slices.Concat(req.Withheld, plan.Withheld)
 	r.Commit = req.Commit
-	missed.noteIn(r, plan.State.Cluster().Level())
+	unapplied.addTo(r, plan.State.Cluster().Level())
 	specs := map[string]swarm.ServiceSpec{}
 	for _, spec := range req.Services {
 		specs[spec.Name] = spec
 	}
-	decided := merged(swarmstate.Decisions(plan.State, stack), req.Decided, api.DecisionsOf(specs))
+	decided := mergedDecisions(swarmstate.Decisions(plan.State, stack), req.Decided, api.DecisionsOf(specs))
 	decided.Mounts = mergedMounts(decided, req.Decided, admin.Caller(ctx).Role)
 	decided.Updates = plan.Updates
 	if len(plan.Updates) == 0 {
@@ -81,9 +84,9 @@ func (a *API) planDeploy(ctx context.Context, stack string, req api.ReleaseReque
 	return reply, err
 }
 
-// checkComplete refuses an atomic release that would lack a part of its request.
-func checkComplete(req api.ReleaseRequest, plan swarmapi.CheckedPlan, missed missedEdits) error {
-	withheld := slices.Concat(req.Withheld, plan.Withheld, missed.withheld)
+// checkComplete rejects an atomic deploy if some of its changes, to files or images, cannot be deployed.
+func checkComplete(req api.ReleaseRequest, plan swarmapi.CheckedPlan, unapplied unappliedChanges) error {
+	withheld := slices.Concat(req.Withheld, plan.Withheld, unapplied.withheld)
 	if !req.Atomic || len(withheld) == 0 {
 		return nil
 	}
@@ -95,8 +98,8 @@ func checkComplete(req api.ReleaseRequest, plan swarmapi.CheckedPlan, missed mis
 	return errkind.Errorf(errdefs.ErrFailedPrecondition, "%v", api.RefuseIncomplete(withheld, remedies))
 }
 
-// upload stores the networks, secrets and configs of a checked plan, and returns the plan with their IDs. The specs of
-// want have their images from that plan.
+// upload stores the networks, secrets and configs of a checked plan, and then plans again so that the specs have their
+// IDs. The specs in want already have the images that the first plan resolved.
 func (a *API) upload(ctx context.Context, checked swarmapi.CheckedPlan, want release.Wanted, others api.StackObjects) (swarmapi.CheckedPlan, error) {
 	isUpload := func(s api.StackStep) bool { return s.Kind != "service" && s.Action != api.StepKeep }
 	uploads := slices.DeleteFunc(slices.Clone(checked.Steps), func(s api.StackStep) bool { return !isUpload(s) })
@@ -113,7 +116,7 @@ func (a *API) upload(ctx context.Context, checked swarmapi.CheckedPlan, want rel
 			return plan, err
 		}
 		if slices.ContainsFunc(plan.Steps, isUpload) {
-			return plan, overtaken(want.Stack) // another deploy has given a name its own data meanwhile
+			return plan, stalePlanError(want.Stack) // a concurrent deploy has stored other data under one of the names
 		}
 	}
 	plan.Steps = append(slices.DeleteFunc(plan.Steps, func(s api.StackStep) bool { return s.Kind != "service" }), uploads...)
@@ -158,7 +161,7 @@ func attachFile(s *store.Snapshot, r *object.Release, sent api.StackFile, role a
 	return warnings
 }
 
-// deployFile deploys a Compose file for a client that cannot read one, as the command line would.
+// deployFile deploys a Compose file for a client that cannot translate it, such as the dashboard.
 func (a *API) deployFile(ctx context.Context, stack string, req api.StackRequest) (reply api.ReleaseReply, _ error) {
 	req.OnlyCheck = false
 	wanted, plan, err := a.Services.PlanFile(ctx, stack, req)

@@ -1,6 +1,9 @@
-// Package stackhistory writes the history of a stack: the releases that deploys and rollbacks plan, and those that record
-// changes made through Docker's API. One transaction adds a release, gives the one before its final outcome, and deletes
-// those that have expired. Package release has all decisions.
+// Package stackhistory writes the history of a stack, the list of releases that a rollback can return to.
+//
+// [Store] adds the release of a deploy or a rollback, and [Record] adds one for a change that was made through Docker's
+// API. In both cases a single transaction adds the new release, gives the previous one its final outcome, and deletes
+// the expired ones. [Sweep] deletes the history of a removed stack. This package only writes to the store; the logic is
+// in package release.
 package stackhistory
 
 import (
@@ -18,8 +21,8 @@ import (
 	"skep/store/object"
 )
 
-// uploadTime is how long the files that a client has uploaded wait for its release.
-const uploadTime = time.Hour
+// uploadGrace is how long files that a client has uploaded are kept although no release refers to them yet.
+const uploadGrace = time.Hour
 
 // Stored is the result of [Store].
 type Stored struct {
@@ -27,7 +30,7 @@ type Stored struct {
 	Number uint64
 	// Level is the swarm's format level after the transaction.
 	Level object.Format
-	// LeaderHasWork is not set for a deploy that repeats one which has succeeded.
+	// LeaderHasWork is false if the deploy repeats one that has succeeded, so that there is nothing to run.
 	LeaderHasWork bool
 }
 
@@ -82,8 +85,8 @@ func (e *entry) renewLogins() {
 }
 
 // level returns the format level at which the release is stored. Once the swarm's level has risen, Skep cannot be
-// downgraded, so a routine deploy of a running stack must not raise it. The deploy of a new stack may, as far as all
-// nodes support it. So may an option that cannot work otherwise.
+// downgraded, so a routine deploy of a running stack must not raise it. The first deploy of a new stack may raise it,
+// to a level that all nodes support. So may --stop-jobs and --atomic, which cannot work otherwise.
 func (e *entry) level() object.Format {
 	level := e.s.Cluster().Level()
 	isNewStack := len(e.now.Services) == 0 && e.s.Cluster() != nil
@@ -113,7 +116,7 @@ func (e *entry) write() (number uint64, leaderHasWork bool) {
 	}
 	e.keepLogins(e.r)
 	if found == nil && release.Repeats(last, e.r) {
-		if release.Joins(last, e.r) {
+		if release.CanMerge(last, e.r) {
 			return last.Number, e.repeat(last)
 		}
 		e.r.Retry = last.Outcome != object.Succeeded // a new attempt is a new release, so that the history keeps both outcomes
@@ -122,10 +125,11 @@ func (e *entry) write() (number uint64, leaderHasWork bool) {
 	return e.r.Number, true
 }
 
-// addAfter closes the last release, and adds the stack as it was found and then the new release. Both may be nil.
+// addAfter gives the last release its final outcome, and then adds found (see [release.AsFound]) and the new release.
+// last and found may be nil.
 func (e *entry) addAfter(last, found *object.Release) {
 	if last != nil {
-		closed := release.Closed(last, e.now, time.Now())
+		closed := release.Finalized(last, e.now, time.Now())
 		if !reflect.DeepEqual(closed, last) {
 			e.tx.Update(closed)
 			e.history[len(e.history)-1] = closed
@@ -139,7 +143,8 @@ func (e *entry) addAfter(last, found *object.Release) {
 	e.tidy()
 }
 
-// complete gives a recorded release what a rollback to it needs: the file, and each service's login and rights.
+// complete adds to a recorded release what a rollback to it needs: the Compose file, and each service's registry login
+// and restrictions.
 func (e *entry) complete(r *object.Release) {
 	r.Compose = e.s.StackFile(r.Stack)
 	e.keepLogins(r)
@@ -154,7 +159,8 @@ func (e *entry) complete(r *object.Release) {
 // login if it has to create the service again.
 func (e *entry) keepLogins(r *object.Release) {
 	for i := range r.Steps {
-		if step, o := &r.Steps[i], e.service(&r.Steps[i]); o != nil && step.Spec != nil && step.Auth == nil {
+		step := &r.Steps[i]
+		if o := e.service(step); o != nil && step.Spec != nil && step.Auth == nil {
 			step.Auth = o.Auth
 		}
 	}
@@ -197,13 +203,13 @@ func (e *entry) tidy() {
 			needed[id] = true
 		}
 	}
-	var released []string
+	var ofExpired []string
 	expired := release.Expired(e.history)
 	for _, r := range e.history {
 		if slices.Contains(expired, r) {
 			e.tx.Delete(r)
 			for _, spec := range r.Specs() {
-				released = append(released, object.PayloadIDs(spec.TaskTemplate.ContainerSpec)...)
+				ofExpired = append(ofExpired, object.PayloadIDs(spec.TaskTemplate.ContainerSpec)...)
 			}
 			continue
 		}
@@ -223,7 +229,7 @@ func (e *entry) tidy() {
 	for o := range e.s.Secrets.All() {
 		isPart := api.IsPartName(o.Spec.Name) && o.Spec.Labels[api.StackLabel] == e.r.Stack
 		// Another deploy may have uploaded it, and be about to submit its release.
-		isAwaited := time.Since(o.CreatedAt) < uploadTime && !slices.Contains(released, o.ID)
+		isAwaited := time.Since(o.CreatedAt) < uploadGrace && !slices.Contains(ofExpired, o.ID)
 		if isPart && !needed[o.ID] && !isAwaited {
 			e.tx.Unused(o) // the transaction fails if a service has begun to use it meanwhile
 			e.tx.Delete(o)

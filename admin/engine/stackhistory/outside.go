@@ -18,10 +18,13 @@ import (
 	"skep/store/object"
 )
 
-// The rules of a stack hold for every client. The handlers of Docker's API call these functions for each change of a
-// service or a secret. They do nothing for a stack without releases, or for a request that is a release's own step.
+// A stack's services can also be changed outside a release, with "docker stack deploy" or "docker service update". Such
+// a change must not interrupt a migration or race with a running release, and must appear in the history. The handlers
+// of Docker's API therefore call the functions in this file for each change of a service or a secret. The functions do
+// nothing for a stack without releases, or for a request that is itself a step of a release.
 
-// lastFor returns the last release of a spec's stack, or nil if the request needs no attention.
+// lastFor returns the last release of a spec's stack. It returns nil if the service is in no stack, the stack has no
+// releases, or the request is a step of a release.
 func lastFor(ctx context.Context, s *store.Snapshot, spec *swarm.ServiceSpec) *object.Release {
 	stack := spec.Labels[api.StackLabel]
 	if ofRelease, _ := release.IsSent(ctx); ofRelease || stack == "" {
@@ -30,9 +33,9 @@ func lastFor(ctx context.Context, s *store.Snapshot, spec *swarm.ServiceSpec) *o
 	return s.LastRelease(stack)
 }
 
-// Admit gives the new spec of a service its stack's defaults for updates, and returns warnings. It refuses a spec that
-// would cut the service's migration, or that a release is about to replace. replacesTasks says whether the spec changes
-// what the tasks run.
+// Admit checks the new spec of a service, adds its stack's update defaults to it, and returns warnings. It rejects a
+// spec that would interrupt the service's migration, or a deploy that a running release is about to overwrite.
+// replacesTasks says whether the spec changes what the tasks run.
 func Admit(ctx context.Context, s *store.Snapshot, spec *swarm.ServiceSpec, replacesTasks bool) (warnings []string, _ error) {
 	last := lastFor(ctx, s, spec)
 	if last == nil {
@@ -41,11 +44,11 @@ func Admit(ctx context.Context, s *store.Snapshot, spec *swarm.ServiceSpec, repl
 	now := swarmstate.Stack(s, last.Stack)
 	release.KeepSafeUpdates(last, now, spec)
 	switch live := now.Service(spec.Name); {
-	case live == nil:
-	case now.Migrates(live) && cutsUnasked(live, spec, replacesTasks):
+	case live == nil: // a new service conflicts with nothing
+	case now.Migrates(live) && interruptsByAccident(live, spec, replacesTasks):
 		return nil, errkind.Errorf(errdefs.ErrConflict, "service %s is running a migration, which this change would interrupt: try again when it has finished. "+
 			"'skep stack deploy' and 'skep stack rollback' wait for the migration, or stop it if you add --stop-jobs", spec.Name)
-	case !now.IsPending(last, spec.Name):
+	case !now.IsPending(last, spec.Name): // no release is about to change the service
 	case now.IsDeploy(last, swarmstate.NameNetworks(s, *spec)):
 		return nil, errkind.Errorf(errdefs.ErrConflict, "release %d of stack %s is about to change service %s: try again when the release has finished, "+
 			"or make the change in the Compose file and run 'skep stack deploy'", last.Number, last.Stack, spec.Name)
@@ -55,9 +58,9 @@ func Admit(ctx context.Context, s *store.Snapshot, spec *swarm.ServiceSpec, repl
 	return nil, nil
 }
 
-// cutsUnasked reports whether a spec would stop a service's migration, although the user may not mean that. Every
-// update runs a job again, and --force and scaling ask for just that.
-func cutsUnasked(live *swarm.Service, spec *swarm.ServiceSpec, replacesTasks bool) bool {
+// interruptsByAccident reports whether a spec would stop a service's migration although the user may not intend that.
+// Any update restarts a job, but only with --force or by scaling does the user ask for it.
+func interruptsByAccident(live *swarm.Service, spec *swarm.ServiceSpec, replacesTasks bool) bool {
 	if live.JobStatus == nil {
 		return replacesTasks
 	}
@@ -65,13 +68,15 @@ func cutsUnasked(live *swarm.Service, spec *swarm.ServiceSpec, replacesTasks boo
 	return !isForced && len(api.DiffSpecs(live.Spec.Mode, spec.Mode)) == 0
 }
 
-// Record adds a release to a transaction that gives service o other code. isRollback is set for "service rollback".
+// Record adds a release to the transaction that creates or updates service o, if that change is a deploy (see
+// [release.Record]). isRollback is set for "service rollback".
 func Record(ctx context.Context, tx *store.Tx, o *object.Service, isRollback bool) {
 	last := lastFor(ctx, tx.Base(), &o.Spec)
 	if last == nil {
 		return
 	}
-	e, caller := newEntry(tx, last.Stack), admin.Caller(ctx)
+	e := newEntry(tx, last.Stack)
+	caller := admin.Caller(ctx)
 	e.r = release.Record(last, e.now, swarmstate.NameNetworks(e.s, o.Spec), cmp.Or(caller.Name, caller.Role.String()))
 	if e.r == nil {
 		return
@@ -79,22 +84,22 @@ func Record(ctx context.Context, tx *store.Tx, o *object.Service, isRollback boo
 	if e.r.IsRecorded() {
 		e.complete(e.r)
 		e.r.Origin = 0
-		// The next rollback must go further back, and not to the release that the user has just left.
+		// The next rollback must go further back, and not to the release that the user has just abandoned.
 		if previous := release.Previous(e.history, e.now); isRollback && release.Repeats(previous, e.r) {
 			e.r.Origin = cmp.Or(previous.Origin, previous.Number)
 		}
 	}
 	step := e.r.Step(o.Spec.Name)
 	step.Auth, step.Restricted = o.Auth, o.Restricted
-	if e.r.Number == last.Number {
+	if e.r.Number == last.Number { // the change was added to the release that is deploying
 		tx.Update(e.r)
 		return
 	}
 	e.addAfter(last, release.AsFound(last, e.r, e.now, time.Now()))
 }
 
-// Rotate gives all releases the version id of a secret, so that no rollback brings back the data that "secret update"
-// has replaced. Each release has its own transaction, because together they may be too large for one.
+// Rotate makes all releases use version id of a secret, so that no rollback brings back the data that "secret update"
+// has replaced. Each release is updated in its own transaction, because together they may be too large for one.
 func Rotate(ctx context.Context, state *swarmstate.State, id string) error {
 	for isDone := false; !isDone; {
 		err := state.Change(ctx, func(s *store.Snapshot, tx *store.Tx) error {

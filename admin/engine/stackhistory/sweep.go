@@ -30,13 +30,13 @@ func Sweep(ctx context.Context, state *swarmstate.State) {
 		}
 		var removed []*object.StackDecisions
 		for d := range s.StackDecisions.All() {
-			if !used[d.ID] && !bringsServices(s.LastRelease(d.ID)) {
+			if !used[d.ID] && !willCreateServices(s.LastRelease(d.ID)) {
 				removed = append(removed, d)
 			}
 		}
 		sweepDecisions(tx, removed)
 		for r := range s.Releases.All() {
-			if !used[r.Stack] && !bringsServices(s.LastRelease(r.Stack)) {
+			if !used[r.Stack] && !willCreateServices(s.LastRelease(r.Stack)) {
 				tx.Delete(r)
 			}
 		}
@@ -47,18 +47,21 @@ func Sweep(ctx context.Context, state *swarmstate.State) {
 	}
 }
 
-// bringsServices reports whether a release is about to create services, so that its stack must keep its history
-// although it has none now. Either the stack is new, or the release has removed all services to make room for others.
-func bringsServices(r *object.Release) bool {
+// willCreateServices reports whether a release is about to create services, so that its stack must keep its history
+// although it has none now. Either the stack is new, or the release has removed all services to free their ports or
+// volumes for others.
+func willCreateServices(r *object.Release) bool {
 	return r != nil && r.Outcome == object.Deploying && !r.Begun &&
 		slices.ContainsFunc(r.Steps, func(s object.ReleaseStep) bool { return s.Action == object.StepCreate && !s.Sent })
 }
 
-// maxRemembered limits how many removed stacks keep decisions. A manager cannot see that a node's folder was deleted.
+// maxRemembered limits how many removed stacks keep their decisions. A manager cannot tell when a directory on a node
+// is deleted, so without a limit they would accumulate.
 const maxRemembered = 100
 
-// sweepDecisions reduces the decisions of removed stacks to the mounts whose data may still be on a node. A volume of
-// the swarm needs none, because its own record says what it stands for.
+// sweepDecisions reduces the decisions of removed stacks to the mounts whose data may still be on a node, so that a
+// later deploy of the same stack finds that data. A swarm volume needs no decision, because its own labels say which
+// path it holds.
 func sweepDecisions(tx *store.Tx, removed []*object.StackDecisions) {
 	slices.SortFunc(removed, func(a, b *object.StackDecisions) int { return b.UpdatedAt.Compare(a.UpdatedAt) })
 	for i, d := range removed {

@@ -60,7 +60,8 @@ func PlaceAt(spec *swarm.ServiceSpec, target string) Place {
 
 func mountsOf(spec *swarm.ServiceSpec) []mount.Mount { return object.MountsOf(&spec.TaskTemplate) }
 
-// Succession is a stack before and after a deploy. Only names, labels and mounts of the specs count.
+// Succession pairs the services of a stack before a deploy with those after it, to compare their mounts. Only the
+// names, labels and mounts of the specs are read.
 type Succession struct {
 	Stack string
 	// Running has the stack's services by their names.
@@ -78,7 +79,7 @@ func (s Succession) FormerMounts(spec *swarm.ServiceSpec) (mounts []mount.Mount)
 	for _, name := range slices.Sorted(maps.Keys(s.Running)) {
 		live := s.Running[name]
 		isWanted := slices.ContainsFunc(s.Wanted, func(o swarm.ServiceSpec) bool { return o.Name == name })
-		if isWanted || !s.isSameProgram(name, spec) {
+		if isWanted || !s.hasSameImage(name, spec) {
 			continue
 		}
 		for _, old := range mountsOf(&live) {
@@ -90,10 +91,11 @@ func (s Succession) FormerMounts(spec *swarm.ServiceSpec) (mounts []mount.Mount)
 	return mounts
 }
 
-// isSameProgram reports whether a running service has the image of a wanted one. An image that is built
-// without a name is called STACK-SERVICE, so it is renamed with its service.
-func (s Succession) isSameProgram(running string, spec *swarm.ServiceSpec) bool {
-	oldImage, newImage := repository(s.Running[running].Labels[api.ImageLabel]), repository(spec.Labels[api.ImageLabel])
+// hasSameImage reports whether a running service and a wanted one use the same image repository. An image that is built
+// without a name is called STACK-SERVICE, so its name changes when its service is renamed.
+func (s Succession) hasSameImage(running string, spec *swarm.ServiceSpec) bool {
+	oldImage := repository(s.Running[running].Labels[api.ImageLabel])
+	newImage := repository(spec.Labels[api.ImageLabel])
 	built := func(service string) string { return s.Stack + "-" + strings.TrimPrefix(service, s.Stack+"_") }
 	bothBuilt := strings.EqualFold(oldImage, built(running)) && strings.EqualFold(newImage, built(spec.Name))
 	return oldImage == newImage || bothBuilt
@@ -114,7 +116,7 @@ type Loss struct {
 	ReadOnly        bool
 	// Before and Now are the places mounted at Target before and after the deploy. Now is zero if there is none.
 	Before, Now Place
-	// MovedTo is the target at which it would have the data, if there is one.
+	// MovedTo is set if the service still mounts the data, but at this other target.
 	MovedTo string
 }
 
@@ -160,7 +162,8 @@ func (l Loss) String() string {
 	return fmt.Sprintf("%s has its data at %s in %s, and %s", l.Service, l.Target, l.Before, instead)
 }
 
-// RefuseLosses returns the error for a deploy with the described losses. override says how to give --allow-empty.
+// RefuseLosses returns the error for a deploy with the described losses. override tells the user how to allow the
+// deploy anyway, such as "add --allow-empty".
 func RefuseLosses(losses []string, override string) error {
 	return fmt.Errorf("nothing is deployed, because a service would start without its data: %s. Mount it as before, or %s, which leaves the data where it is",
 		strings.Join(losses, "; "), override)

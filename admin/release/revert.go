@@ -8,23 +8,26 @@ import (
 	"skep/store/object"
 )
 
-// Going back must not make things worse. An old version may be unable to start, as a database is after a newer one has
-// converted its files. Its service then retreats: it returns to what it ran before the rollback.
+// A rollback must not make things worse. The old version of a service may be unable to start, for example a database
+// whose files the newer version has converted. This file reverts the rollback for such a service: the service returns
+// to the spec that it ran before the rollback.
 
-// retreat gives each service that fails in a rollback a new step, with the spec that it ran before, and reports whether
-// there was one. The release goes on until those run, and then fails with the error that is noted here.
-func (s State) retreat(r *object.Release, statuses map[string]serviceStatus) (hasSteps bool) {
-	for _, step := range judged(r) {
-		name, status := step.Name, statuses[step.Name]
-		hasRetreated := step.Fails
-		canRetreat := step.Sent && !hasRetreated
-		if !canRetreat || status.condition < silent {
+// revertFailedSteps replaces the step of each service that fails in a rollback with one that restores the spec from
+// before the rollback. It reports whether it replaced any. The release then continues until those services run, and
+// finally fails with the error that is stored here.
+func (s State) revertFailedSteps(r *object.Release, statuses map[string]serviceStatus) (hasSteps bool) {
+	for _, step := range decidingSteps(r) {
+		name := step.Name
+		status := statuses[name]
+		isReverted := step.Fails
+		canRevert := step.Sent && !isReverted
+		if !canRevert || status.condition < notServing {
 			continue
 		}
-		if !s.returnSpec(r, step) && !s.returnName(r, step) {
+		if !s.revertUpdate(r, step) && !s.revertRename(r, step) {
 			continue
 		}
-		step.Task = status.culprit
+		step.Task = status.failedTask
 		r.Error = strings.TrimSpace(fmt.Sprintf("%s\nservice %s does not start in its old version, so it returns to the version from before the rollback: %s", r.Error, name, status.state))
 		r.Since = s.newestTaskVersion()
 		hasSteps = true
@@ -35,21 +38,23 @@ func (s State) retreat(r *object.Release, statuses map[string]serviceStatus) (ha
 	return hasSteps
 }
 
-// returnSpec turns a failed update into one to the spec that the service ran, and reports whether there is one.
-func (s State) returnSpec(r *object.Release, step *object.ReleaseStep) bool {
+// revertUpdate replaces a failed update with an update to the spec that the service ran before. It reports whether
+// there is such a spec.
+func (s State) revertUpdate(r *object.Release, step *object.ReleaseStep) bool {
 	ran := s.ranBefore(r, step.Name)
 	hasEarlierSpec := step.Action == object.StepUpdate && ran != nil
-	if !hasEarlierSpec || same(*ran.Spec, *step.Spec) {
+	if !hasEarlierSpec || sameSpec(*ran.Spec, *step.Spec) {
 		return false
 	}
-	*step = again(ran, object.StepUpdate)
+	*step = revertStep(ran, object.StepUpdate)
 	step.Before = digest(s.Service(step.Name).Spec)
 	return true
 }
 
-// returnName handles a service that was renamed, whose new name the rollback has removed to free a port or a volume.
-// It swaps the two steps, and reports whether the failed one is such a case.
-func (s State) returnName(r *object.Release, step *object.ReleaseStep) bool {
+// revertRename handles a service that the newer release had renamed. The rollback has removed the service under its new
+// name, to free a port or a volume, and has created it under its old name, where it fails. revertRename replaces the
+// two steps with their opposites. It reports whether step was such a case.
+func (s State) revertRename(r *object.Release, step *object.ReleaseStep) bool {
 	for i := range r.Steps {
 		removal := &r.Steps[i]
 		ran := s.ranBefore(r, removal.Name)
@@ -57,7 +62,7 @@ func (s State) returnName(r *object.Release, step *object.ReleaseStep) bool {
 		mayBeSuccessor := wasRemoved && step.Action == object.StepCreate
 		if mayBeSuccessor && s.needsRemoval(ran, step.Name) {
 			*removal = object.ReleaseStep{Name: step.Name, Action: object.StepRemove}
-			*step = again(ran, object.StepCreate)
+			*step = revertStep(ran, object.StepCreate)
 			r.Begun = false // the stack may have no service for a moment, and must keep its history
 			return true
 		}
@@ -65,7 +70,8 @@ func (s State) returnName(r *object.Release, step *object.ReleaseStep) bool {
 	return false
 }
 
-// keepAdded drops the removal of the services that the newer release has added. Its code runs on, and may need them.
+// keepAdded cancels the pending removals of the services that the newer release has added. Some of the newer code keeps
+// running, and may need them. A removal that another step depends on is not cancelled.
 func (s State) keepAdded(r *object.Release) {
 	for i := range r.Steps {
 		step := &r.Steps[i]
@@ -78,8 +84,9 @@ func (s State) keepAdded(r *object.Release) {
 	}
 }
 
-// again returns the step with which a service retreats to the spec of an earlier one.
-func again(ran *object.ReleaseStep, action object.StepAction) object.ReleaseStep {
+// revertStep returns a step that restores the spec of the earlier step ran. It sets Fails, which tells clients about
+// the revert, and prevents a second one.
+func revertStep(ran *object.ReleaseStep, action object.StepAction) object.ReleaseStep {
 	return object.ReleaseStep{Name: ran.Name, Action: action, Spec: object.Copy(ran.Spec), Auth: ran.Auth, Restricted: ran.Restricted, Fails: true}
 }
 
