@@ -27,7 +27,8 @@ type addresses struct {
 // fixAddresses translates the fixed addresses of a service on all its networks.
 func (r addresses) fixAddresses(s *types.ServiceConfig) {
 	for _, name := range sortedKeys(s.Networks) {
-		n, at := s.Networks[name], keyPath{"services", s.Name, "networks", name}
+		n := s.Networks[name]
+		at := keyPath{"services", s.Name, "networks", name}
 		if n == nil {
 			continue
 		}
@@ -48,13 +49,13 @@ func (r addresses) fixAddress(s *types.ServiceConfig, network, option, value str
 	list, err := labelspec.FixedAddresses(options)
 	switch {
 	case !r.isProject:
-		r.ignore(at, howToSwitch)
+		r.warnIgnored(at, howToSwitch)
 	case err != nil:
 		r.fail(at, "%.100q is not a valid address for this key", value)
 	case r.earlier: // the server would ignore the option
-		r.refuse(at, noLabels+instead)
+		r.rejectInProject(at, noLabels+instead)
 	case !HasOneTask(s) || startsFirst(s):
-		r.refuse(at, "the service has more than one task at a time"+instead)
+		r.rejectInProject(at, "the service has more than one task at a time"+instead)
 	default:
 		r.reserve(network, list[0], at)
 		maps.Copy(options, s.Networks[network].DriverOpts)
@@ -78,11 +79,11 @@ func (r addresses) reserve(name string, a netip.Addr, at keyPath) {
 	reserved, _ := labelspec.List(n.Labels[labelspec.Reserved]) // the swarm refuses a wrong list
 	switch {
 	case !subnet.IsValid():
-		r.refuse(at, "networks."+name+".ipam.config has no subnet with that address")
+		r.rejectInProject(at, "networks."+name+".ipam.config has no subnet with that address")
 	case a == subnet.Addr() || a == subnet.Addr().Next():
-		r.refuse(at, "the first two addresses of a subnet are reserved for the network: choose another")
+		r.rejectInProject(at, "the first two addresses of a subnet are reserved for the network: choose another")
 	case r.taken[name+" "+a.String()]:
-		r.refuse(at, "another service has that address")
+		r.rejectInProject(at, "another service has that address")
 	default:
 		r.taken[name+" "+a.String()] = true
 		setLabel(&n.Labels, labelspec.Reserved, joined(unique(slices.Sorted(slices.Values(append(reserved, a.String()))))))

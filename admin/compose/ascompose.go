@@ -49,7 +49,7 @@ func applyComposeDefaults(stack deployedStack, services map[string]*types.Servic
 		if !chosen && onlyReports {
 			setLabel(&s.Deploy.Labels, labelspec.Health, labelspec.HealthReport)
 		}
-		endWithWork(stack, s)
+		defaultRestartPolicy(stack, s)
 	}
 	// A service need not wait until a dependency is healthy if the file only asks for it to be started,
 	// and its health is only reported. This reads the labels that the loop above has set.
@@ -87,7 +87,7 @@ func HasOneTask(s *types.ServiceConfig) bool {
 	return !strings.HasPrefix(s.Deploy.Mode, "global") && (s.Deploy.Replicas == nil || *s.Deploy.Replicas <= 1)
 }
 
-// Overlaps reports whether a container of a service may run beside the one that it replaces.
+// Overlaps reports whether a new container of a service may run at the same time as the one that it replaces.
 func Overlaps(s *types.ServiceConfig) bool {
 	return startsFirst(s) || s.Deploy.Labels[labelspec.PreDeploy] != ""
 }
@@ -99,10 +99,10 @@ func startsFirst(s *types.ServiceConfig) bool {
 
 func isJob(s *types.ServiceConfig) bool { return strings.HasSuffix(s.Deploy.Mode, "-job") }
 
-// endWithWork gives a service without a restart policy the condition on-failure, so that a one-time setup does not
-// run in a loop. Unlike under Compose, it is still restarted after a failure, such as the loss of its node. A
-// deployed service that is always restarted stays so.
-func endWithWork(stack deployedStack, s *types.ServiceConfig) {
+// defaultRestartPolicy gives a service without a restart policy the condition on-failure, so that a one-time setup does
+// not run in a loop. Unlike in Compose, it is still restarted after a failure, such as the loss of its node. A deployed
+// service that is always restarted keeps that policy.
+func defaultRestartPolicy(stack deployedStack, s *types.ServiceConfig) {
 	deployed, exists := stack.task(s)
 	alwaysRestarted := deployed.RestartPolicy == nil || deployed.RestartPolicy.Condition == swarm.RestartPolicyConditionAny
 	if s.Deploy.RestartPolicy == nil && (!exists || !alwaysRestarted) {

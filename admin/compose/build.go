@@ -41,7 +41,7 @@ func (r *builds) addBuild(s *types.ServiceConfig, v any, at keyPath) {
 	s.Image = cmp.Or(s.Image, projectName(r.stack)+"-"+strings.ToLower(s.Name))
 	long := section(v)
 	if long == nil {
-		long = map[string]any{"context": r.word(v, at)}
+		long = map[string]any{"context": r.scalarText(v, at)}
 	}
 	context := text(long["context"])
 	if context == "" || !r.isProject { // else it is resolved
@@ -52,13 +52,14 @@ func (r *builds) addBuild(s *types.ServiceConfig, v any, at keyPath) {
 		switch value := long[key]; key {
 		case "context":
 		case "dockerfile":
-			name := r.word(value, at.to(key))
+			name := r.scalarText(value, at.to(key))
 			if absolute(context) && !absolute(name) {
 				name = filepath.Join(context, name)
 			}
 			b.Args = append(b.Args, "--file="+name)
 		case "dockerfile_inline":
-			b.Args, b.Dockerfile = append(b.Args, "--file=-"), r.word(value, at.to(key))
+			b.Args = append(b.Args, "--file=-")
+			b.Dockerfile = r.scalarText(value, at.to(key))
 		case "secrets":
 			r.buildSecrets(b.Secrets, value, at.to(key))
 		default:
@@ -75,15 +76,15 @@ func (r *builds) buildFlags(v any, at keyPath) (flags []string) {
 	case "target", "network", "no_cache", "pull", "shm_size", "cache_from", "tags", "extra_hosts":
 		flag := cmp.Or(map[string]string{"tags": "tag", "extra_hosts": "add-host"}[key], strings.ReplaceAll(key, "_", "-"))
 		for _, item := range items(hostList(v)) {
-			flags = append(flags, "--"+flag+"="+r.word(item, at))
+			flags = append(flags, "--"+flag+"="+r.scalarText(item, at))
 		}
 	case "args", "labels", "additional_contexts":
 		return r.buildPairs(v, at)
 	case "cache_to", "platforms", "provenance", "sbom", "ulimits", "isolation":
-		r.ignore(at, "the node builds one image for its own platform, and keeps its own cache")
+		r.warnIgnored(at, "the node builds one image for its own platform, and keeps its own cache")
 	default:
 		if !strings.HasPrefix(key, "x-") {
-			r.refuse(at, "the node's builder does not support it")
+			r.rejectInProject(at, "the node's builder does not support it")
 		}
 	}
 	return flags
@@ -96,7 +97,7 @@ func (r *builds) buildPairs(v any, at keyPath) (flags []string) {
 		r.fail(at, "it must be a mapping, or a list of NAME=VALUE")
 	}
 	for _, name := range sortedKeys(all) {
-		switch value := r.word(all[name], at.to(name)); {
+		switch value := r.scalarText(all[name], at.to(name)); {
 		case all[name] == nil:
 			flags = append(flags, flag+name)
 		case at.key() != "additional_contexts", strings.HasPrefix(value, serviceScheme): // see [builds.order]
@@ -110,14 +111,15 @@ func (r *builds) buildPairs(v any, at keyPath) (flags []string) {
 
 func (r *builds) buildSecrets(files map[string]string, v any, at keyPath) {
 	for _, ref := range items(v) {
-		name, file := cmp.Or(text(ref), text(section(ref)["source"])), ""
+		name := cmp.Or(text(ref), text(section(ref)["source"]))
+		file := ""
 		if o := section(r.payloads.secrets[name]); o != nil {
 			file = r.payloads.fileOf(o, keyPath{"secrets", name})
 		} else if !r.isProject {
 			file = r.secrets[name].File
 		}
 		if file == "" {
-			r.refuse(at, "a build needs the secret "+name+" from a file or a variable")
+			r.rejectInProject(at, "a build needs the secret "+name+" from a file or a variable")
 			continue
 		}
 		files[cmp.Or(text(section(ref)["target"]), name)] = file

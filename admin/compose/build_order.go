@@ -38,7 +38,7 @@ func (r *builds) order(services map[string]*types.ServiceConfig, dependsOn map[s
 		for _, other := range needs[name] {
 			visit(other)
 			if !done[other] {
-				r.refuse(keyPath{"services", name, "build"}, "the images of "+name+" and "+other+" would be built from each other")
+				r.rejectInProject(keyPath{"services", name, "build"}, "the images of "+name+" and "+other+" would be built from each other")
 			}
 		}
 		// depends_on orders starts, not builds, so it is skipped where it would form a cycle with the contexts.
@@ -88,7 +88,7 @@ func (r *builds) resolveContexts(b *Build, services map[string]*types.ServiceCon
 		image, namesImage := strings.CutPrefix(value, imageScheme)
 		switch {
 		case namesService && services[other] == nil:
-			r.refuse(keyPath{"services", b.Service, "build", "additional_contexts", name}, "the stack has no service "+other+", or its profile is not active")
+			r.rejectInProject(keyPath{"services", b.Service, "build", "additional_contexts", name}, "the stack has no service "+other+", or its profile is not active")
 		case namesService:
 			b.Args[i] = contextFlag + name + "=" + imageScheme + services[other].Image
 			needs = append(needs, other)

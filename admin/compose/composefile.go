@@ -15,7 +15,7 @@ type Source struct {
 	Text []byte
 }
 
-// Options say what to read.
+// Options tell [Load] which files to read, and what the server supports.
 type Options struct {
 	// Files has at least one file. Later ones override earlier ones.
 	Files []Source
@@ -23,18 +23,17 @@ type Options struct {
 	Dir string
 	// Stack is the name of the stack. If it is empty, that of the project is taken.
 	Stack string
-	// Variables take the place of the environment.
+	// Variables are used instead of the process's environment.
 	Variables map[string]string
-	// ReadFile takes the place of the disk. For an optional file that is missing, its error is
-	// fs.ErrNotExist.
+	// ReadFile is used for all access to files. For an optional file that is missing, it must return fs.ErrNotExist.
 	ReadFile func(path string, optional bool) ([]byte, error)
 	// EnvFiles are read instead of .env. With these or with Profiles, Specification is implied.
 	EnvFiles, Profiles []string
 	// Activate names a service that is read although its profiles are not active. It is to run once, so it becomes a job.
 	Activate string
-	// Specification reads even the files that docker stack deploy accepts by the specification.
+	// Specification forces the files to be read as a Compose project, even if "docker stack deploy" would accept them.
 	Specification bool
-	// NoLabels is for a server that would ignore the labels.
+	// NoLabels is set if the server would ignore Skep's labels (see labels.go).
 	NoLabels bool
 	// NoDevices is for a server that would ignore the label for GPUs.
 	NoDevices bool
@@ -44,20 +43,21 @@ type Options struct {
 	Swarm *api.StackSwarm
 }
 
-// Project is what the files describe.
+// Project is the result of [Load]: the translated stack file, and everything that such a file cannot express.
 type Project struct {
 	Name   string
 	Config *types.Config
-	// Inline has the data of the secrets and configs that have no file, by what Config gives as their file.
+	// Inline has the data of the secrets and configs that have no file. Its keys are the placeholders that Config has
+	// as their file names.
 	Inline map[string][]byte
 	Builds []Build
-	// Relative has the sources of bind mounts that are written as relative paths, and Folders what the
-	// files say of paths. Both are by the absolute path.
+	// Relative has the sources of bind mounts that are written as relative paths, and Folders the entries of the
+	// section x-skep. Both are keyed by the absolute path.
 	Relative map[string]Relative
 	Folders  map[string]Folder
 	// MustExist has the sources of bind mounts that are not to be created, each with the place that says so.
 	MustExist map[string]string
-	// dependsOn has, by service, the services that its key of that name lists.
+	// dependsOn has the services in each service's depends_on.
 	dependsOn map[string][]string
 	// Used has the variables that the files refer to and that are set, and Unset names the others.
 	Used  map[string]Variable
@@ -69,13 +69,13 @@ type Project struct {
 	Supplied map[string][]string
 	// OptionalEnvFiles are the paths of the entries of env_file that are not required.
 	OptionalEnvFiles []string
-	// Notes say what mounts have become. News are those of them that this deploy decides.
+	// Notes tell the user what mounts have become. News is the subset that this deploy decides.
 	Notes, News []string
 	// Specification is set if the files were read by the Compose Specification.
 	Specification bool
-	// NeedsLabels is set if a service depends on a label that only a node obeys.
+	// NeedsLabels is set if a service depends on a label that only Skep supports.
 	NeedsLabels bool
-	// Warnings are advice, which a user needs once. Alerts are for every deploy.
+	// Warnings are shown only at the first deploy to which they apply. Alerts are shown at every deploy.
 	Warnings, Alerts []string
 	// KindNote names the stack's kind, if this deploy decides or changes it.
 	KindNote string

@@ -49,15 +49,16 @@ func (r *disk) open(name string) (Source, error) {
 	if strings.Contains(name, "://") {
 		return Source{}, fmt.Errorf("%s is not a file: download it, and specify its path", name)
 	}
-	if r.opened++; r.opened > maxOpened {
+	r.opened++
+	if r.opened > maxOpened {
 		return Source{}, fmt.Errorf("include and extends read more than %d files", maxOpened)
 	}
 	data, err := r.file(name, false)
 	return Source{Name: name, Text: data}, err
 }
 
-// Variables returns the variables of o, with those of its env files or of .env below them. It needs
-// no files, because the variables may say which to read.
+// Variables returns o.Variables merged with the variables of o's env files, or of .env. o.Variables take precedence. It
+// does not read o.Files, because the variables may select which Compose files to read.
 func Variables(o Options) (map[string]string, error) { return newDisk(o).projectVariables(o) }
 
 func (r *disk) projectVariables(o Options) (map[string]string, error) {
@@ -71,9 +72,11 @@ func (r *disk) projectVariables(o Options) (map[string]string, error) {
 	return r.withEnvFiles(o.Variables, names, o.Dir)
 }
 
-// withEnvFiles returns variables with those of some files, or else of a directory's .env, below them.
+// withEnvFiles merges variables with those of the named files, or of dir's .env if there are none. variables take
+// precedence.
 func (r *disk) withEnvFiles(variables map[string]string, names []string, dir string) (map[string]string, error) {
-	all, optional := map[string]string{}, len(names) == 0
+	all := map[string]string{}
+	optional := len(names) == 0
 	if optional {
 		names = []string{filepath.Join(dir, ".env")}
 	}
@@ -100,7 +103,7 @@ func (r *disk) dotEnv(name string, optional bool, variables map[string]string) (
 		return nil, err
 	}
 	values := map[string]string{}
-	err = guarded(func() error {
+	err = catchPanic(func() error {
 		return dotenv.ParseWithFormat(bytes.NewReader(data), name, values, func(key string) (string, bool) {
 			value, ok := variables[key]
 			if r.budget.spend(len(value)+len(values[key])) != nil {

@@ -11,11 +11,11 @@ import (
 // scopeMark is the key under which an entry of env_file has its index in [documents.scopes].
 const scopeMark = "x-scope"
 
-// scopeIndex has a type of its own, so that no file can write one.
+// scopeIndex is a separate type, so that a value in a Compose file cannot be mistaken for one.
 type scopeIndex int
 
-// bindEnvFiles notes in the env files of an included file which variables they see. They are read
-// only after all files are merged, because a later file may remove them.
+// bindEnvFiles records, in each env_file entry of an included file, which variables it can refer to. The env files are
+// read only after all Compose files are merged, because a later one may remove them.
 func (r *documents) bindEnvFiles(tree map[string]any, s scope) {
 	if r.verbatim || len(s.chain) == 0 {
 		return
@@ -64,8 +64,8 @@ func (r envFiles) visibleTo(entry any, own, earlier map[string]any) map[string]s
 	return known
 }
 
-// addFiles moves what the files below a service's key have to another of its keys. What that has
-// already comes first, and then the last file.
+// addFiles reads the files that a service lists under the key at (env_file or label_file), and merges their values into
+// its key to (environment or labels). The service's own values take precedence, then those of later files.
 func (r envFiles) addFiles(service map[string]any, at keyPath, to string) {
 	own, ok := pairs(service[to])
 	all := map[string]any{}
@@ -90,7 +90,8 @@ func (r envFiles) addFiles(service map[string]any, at keyPath, to string) {
 
 func (r envFiles) envFile(entry any, at keyPath, known map[string]string) (map[string]string, error) {
 	long := section(entry)
-	name, optional := cmp.Or(text(entry), text(long["path"])), text(long["required"]) == "false"
+	name := cmp.Or(text(entry), text(long["path"]))
+	optional := text(long["required"]) == "false"
 	if !r.isProject && name != "" && !filepath.IsAbs(name) { // the paths of a project are resolved already
 		name = filepath.Join(r.top.dir, name)
 	}

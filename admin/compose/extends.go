@@ -6,14 +6,14 @@ import (
 	"path/filepath"
 )
 
-// extender follows the extends of one file.
+// extender resolves the key "extends" in the services of one file.
 type extender struct {
 	documents *documents
 	// files are those that it has read.
 	files map[string]document
 }
 
-// extend lays a service of a document over the one that it extends.
+// extend merges a service of a document into a copy of the service that it extends.
 func (e extender) extend(d document, name string, s scope) error {
 	services, at := section(d.tree["services"]), keyPath{"services", name, "extends"}
 	service := section(services[name])
@@ -43,7 +43,7 @@ func (e extender) extend(d document, name string, s scope) error {
 	return err
 }
 
-// document returns a file, or own if there is no name.
+// document reads the named file, or returns own if name is empty.
 func (e extender) document(own document, name string, s scope) (document, error) {
 	if name == "" {
 		return own, nil

@@ -6,9 +6,9 @@ import (
 	"strings"
 )
 
-// The nodes of a swarm lack a project's local paths, such as ./data, so skep stack deploy turns each into read-only
-// files, a volume or a bind mount (see package mounts). This file reads what the Compose files say about that:
-// the section x-skep, as in "./data: {as: volume, copies: 2}", and create_host_path.
+// The nodes of a swarm do not have a project's local paths, such as ./data, so "skep stack deploy" turns each into
+// read-only files, a volume or a bind mount (see package mounts). This file reads what the Compose files say about
+// that: the section x-skep, as in "./data: {as: volume, copies: 2}", and create_host_path.
 
 // foldersKey is the section that says what the paths of a project become.
 const foldersKey = "x-skep"
@@ -62,7 +62,7 @@ func (r paths) takeFolders(tree map[string]any) {
 			r.fail(at.to(name), "it must be a mapping, such as {as: files} or {copies: 2}")
 		}
 		for key, value := range settings {
-			options[key] = r.word(value, at.to(name, key))
+			options[key] = r.scalarText(value, at.to(name, key))
 		}
 		f := Folder{As: options["as"], Options: options, Place: r.places.name(at.to(name))}
 		delete(options, "as")
@@ -88,7 +88,7 @@ func (r paths) takeRequiredPaths(tree map[string]any) {
 		case create == "false":
 			r.mustExist[r.top.resolve(text(mount["source"]))] = r.places.name(at.to(key))
 		case create != "" && !r.createsMissing:
-			r.ignore(at.to(key), "the path must exist on the node")
+			r.warnIgnored(at.to(key), "the path must exist on the node")
 		}
 		delete(section(mount["bind"]), key)
 	})

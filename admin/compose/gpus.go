@@ -22,7 +22,7 @@ func takeGPUs(r *report, tree map[string]any) {
 			request := gpuRequest(r, item, at)
 			// Apply only serves to validate the request here.
 			if err := labelspec.Apply(map[string]string{labelspec.GPUs: request}, &container.Config{}, &container.HostConfig{}); err != nil {
-				r.forbid(at, err.Error())
+				r.reject(at, err.Error())
 				continue
 			}
 			service := at[1] // the path is services.NAME...
@@ -37,7 +37,7 @@ func takeGPUs(r *report, tree map[string]any) {
 				requests[at[1]] = []string{request}
 			}
 		case runtime != "nvidia" && runtime != "runc":
-			r.forbid(at, "the only runtime is runc, also under the name nvidia for GPUs")
+			r.reject(at, "the only runtime is runc, also under the name nvidia for GPUs")
 		}
 		delete(service, "runtime")
 	})
@@ -53,7 +53,7 @@ func takeGPUs(r *report, tree map[string]any) {
 // visibleGPUs returns the request that runtime: nvidia stands for, or "". Images for GPUs set the variable to all.
 func visibleGPUs(r *report, service map[string]any, at keyPath) string {
 	env, _ := pairs(service["environment"])
-	switch visible := r.word(env["NVIDIA_VISIBLE_DEVICES"], at); visible {
+	switch visible := r.scalarText(env["NVIDIA_VISIBLE_DEVICES"], at); visible {
 	case "void", "none":
 		return ""
 	case "", "all":
@@ -68,19 +68,19 @@ func visibleGPUs(r *report, service map[string]any, at keyPath) string {
 func gpuRequest(r *report, item any, at keyPath) string {
 	long := section(item)
 	if long == nil {
-		return r.word(item, at)
+		return r.scalarText(item, at)
 	}
 	if key := unknownKey(long, "driver count device_ids capabilities options"); key != "" {
-		r.forbid(at, "the key "+key+" is unknown: expected driver, count, device_ids or capabilities")
+		r.reject(at, "the key "+key+" is unknown: expected driver, count, device_ids or capabilities")
 	}
 	if options, _ := pairs(long["options"]); len(options) > 0 {
-		r.forbid(at, "a device request does not support options: devices are configured by the node's CDI file")
+		r.reject(at, "a device request does not support options: devices are configured by the node's CDI file")
 	}
 	var fields []string
 	add := func(name string, value any) {
 		var words []string
 		for _, word := range items(value) {
-			words = append(words, r.word(word, at))
+			words = append(words, r.scalarText(word, at))
 		}
 		if len(words) > 0 {
 			fields = append(fields, name+"="+strings.Join(words, ","))
@@ -88,7 +88,7 @@ func gpuRequest(r *report, item any, at keyPath) string {
 	}
 	add("driver", long["driver"])
 	if len(items(long["device_ids"])) == 0 {
-		add("count", cmp.Or(r.word(long["count"], at), "all")) // Compose's default, while that of --gpus is 1
+		add("count", cmp.Or(r.scalarText(long["count"], at), "all")) // Compose's default, while that of --gpus is 1
 	} else {
 		add("count", long["count"])
 	}

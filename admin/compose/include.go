@@ -11,20 +11,20 @@ import (
 	"github.com/compose-spec/compose-go/v2/tree"
 )
 
-// scope is what a file is read with.
+// scope is the context in which a file is read: the directory for its relative paths, and its variables.
 type scope struct {
 	dir       string
 	variables map[string]string
-	// chain has the files, or the services, that have led here.
+	// chain has the files or services that included or extended this one, to detect cycles.
 	chain []string
 }
 
-// enter returns the scope below a file or a service, unless that closes a circle.
+// enter returns the scope for an included file or an extended service. It fails if that forms a cycle.
 func (s scope) enter(name string) (scope, error) {
-	circle := slices.Contains(s.chain, name)
+	isCycle := slices.Contains(s.chain, name)
 	s.chain = append(slices.Clone(s.chain), name)
 	switch {
-	case circle:
+	case isCycle:
 		return s, fmt.Errorf("it forms a cycle: %s", strings.Join(s.chain, " -> "))
 	case len(s.chain) > maxDepth:
 		return s, fmt.Errorf("it is nested deeper than %d levels", maxDepth)
@@ -72,7 +72,7 @@ func (r *documents) project(sources []Source, s scope) (all document, _ error) {
 	return all, nil
 }
 
-// follow lays a document over what it includes and extends.
+// follow resolves a document's include and extends.
 func (r *documents) follow(d document, s scope) (document, error) {
 	d, err := r.include(d, s)
 	if err != nil {
@@ -87,7 +87,8 @@ func (r *documents) follow(d document, s scope) (document, error) {
 	return d, nil
 }
 
-// merge lays a document over another by the rules of the specification. Both are the value at a path.
+// merge merges over into base by the rules of the Compose Specification. at is the position of both within a Compose
+// file, or nil for whole files.
 func merge(b *budget, base, over document, at keyPath) (document, error) {
 	if base.tree == nil {
 		return over, nil
@@ -98,7 +99,7 @@ func merge(b *budget, base, over document, at keyPath) (document, error) {
 	if err := b.spend(n * (n + longest(base.tree))); err != nil {
 		return over, err
 	}
-	err := guarded(func() error {
+	err := catchPanic(func() error {
 		merged, err := override.MergeYaml(base.tree, over.tree, tree.NewPath(at...))
 		over.tree = section(merged)
 		return err
@@ -109,7 +110,7 @@ func merge(b *budget, base, over document, at keyPath) (document, error) {
 	return over, nil
 }
 
-// include lays a document over those that it includes.
+// include merges a document with the files that it includes. The document takes precedence.
 func (r *documents) include(d document, s scope) (document, error) {
 	entries := items(d.tree["include"])
 	delete(d.tree, "include")
@@ -129,7 +130,7 @@ func (r *documents) include(d document, s scope) (document, error) {
 	return d, nil
 }
 
-// included returns the files of an entry of include, and what to read them with.
+// included returns the files of an entry of include, and their scope.
 func (r *documents) included(entry any, outer scope) (sources []Source, s scope, err error) {
 	long := section(entry)
 	if long == nil {
@@ -156,7 +157,7 @@ func (r *documents) included(entry any, outer scope) (sources []Source, s scope,
 	return sources, s, err
 }
 
-// unknownKey returns a key that is neither an extension nor among some words, or "".
+// unknownKey returns a key of m that is neither an extension (x-...) nor in the space-separated list known, or "".
 func unknownKey(m map[string]any, known string) string {
 	for _, key := range sortedKeys(m) {
 		if !strings.HasPrefix(key, "x-") && !slices.Contains(strings.Fields(known), key) {

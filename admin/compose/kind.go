@@ -6,11 +6,13 @@ import (
 	"skep/store/object"
 )
 
-// Docker Compose and docker stack deploy read the same text differently: one strips the quotes from a password in an
-// env file, and the other keeps them. A stack therefore has a kind, which its first deploy decides. After that, only
-// the user's explicit request changes it, and only from a stack file to a project.
+// Docker Compose and "docker stack deploy" read the same text differently: one strips the quotes from a password in an
+// env file, and the other keeps them. A stack therefore has a kind, either Compose project or Swarm stack file, which
+// its first deploy decides. After that, only the user's explicit request changes it, and only from a stack file to a
+// project.
 
-// Load reads the files. Each error is a mistake in them.
+// Load reads the Compose files, by the rules of the stack's kind. If that is not decided yet, files that Docker accepts
+// are read as a Swarm stack file, and any others as a Compose project. Every error describes a problem in the files.
 func Load(o Options) (Project, error) {
 	if o.isProject() {
 		return loadProject(o)
@@ -48,7 +50,7 @@ func (o Options) isProject() bool {
 	return isAskedFor || o.kind() == object.ComposeProject
 }
 
-// hasName reports whether a file has a top-level name. It leaves mistakes to the reading proper.
+// hasName reports whether a file has a top-level name. It ignores errors, which [Load] reports later.
 func hasName(files []Source) bool {
 	return slices.ContainsFunc(files, func(source Source) bool {
 		d, _ := parser{budget: &budget{}}.parse(source.Text)
@@ -70,7 +72,7 @@ func kindNote(o Options, p Project) string {
 	}
 }
 
-// Decided returns what the reading has settled, for the stack to store.
+// Decided returns the decisions that the stack stores for later deploys.
 func (p Project) Decided() object.Decisions {
 	d := object.Decisions{ReadAs: object.SwarmStackFile, DependsOn: p.orders}
 	if p.Specification {

@@ -15,7 +15,10 @@ import (
 	"skep/store/labelspec"
 )
 
-// containerLabel returns the label of the container that stands for a key of a service, or "".
+// A service spec has no fields for Compose keys such as privileged, devices or shm_size, so "docker stack deploy" drops
+// them. This file translates each into a label, such as skep.privileged, which Skep's nodes apply.
+
+// containerLabel returns the container label for a key of a service, or "".
 func containerLabel(key string) string {
 	switch key {
 	case "privileged", "devices", "gpus", "device_cgroup_rules", "shm_size", "security_opt", "tmpfs", "pid", "uts", "ipc",
@@ -29,7 +32,7 @@ func containerLabel(key string) string {
 
 const noLabels = "the server is not Skep, or some of its nodes have an older version"
 
-// labeler sets the labels that stand for keys, unless the server would ignore them.
+// labeler sets the labels that replace Compose keys. If the server would ignore a label, it reports that instead.
 type labeler struct {
 	*report
 	// disk and dir are for seccomp profiles.
@@ -49,15 +52,15 @@ func (r *labeler) label(labels *types.Labels, name, value string, at keyPath) {
 	r.needed = true
 	switch own, set := (*labels)[name]; {
 	case r.noLabels && name == labelspec.After:
-		r.ignore(at, noLabels)
+		r.warnIgnored(at, noLabels)
 	case r.noLabels && name == labelspec.PublishAddress:
-		r.refuse(at, "the ports would not be bound to "+value+", but open on all addresses: "+noLabels)
+		r.rejectInProject(at, "the ports would not be bound to "+value+", but open on all addresses: "+noLabels)
 	case r.noLabels:
-		r.refuse(at, noLabels)
+		r.rejectInProject(at, noLabels)
 	case r.noDevices && len(labelspec.DeviceRequests(map[string]string{name: value})) > 0:
-		r.refuse(at, "the server has an older version of Skep, which does not support CDI devices for tasks")
+		r.rejectInProject(at, "the server has an older version of Skep, which does not support CDI devices for tasks")
 	case set && own != value:
-		r.ignore(at, "the label "+name+" is also set, and takes precedence")
+		r.warnIgnored(at, "the label "+name+" is also set, and takes precedence")
 	case *labels == nil:
 		*labels = types.Labels{name: value}
 	default:
@@ -75,7 +78,7 @@ func (r *labeler) labelKeys(s *types.ServiceConfig, keys serviceKeys) {
 	}
 }
 
-// checkOwnLabels treats the labels that a file sets itself like those that stand for its keys.
+// checkOwnLabels applies the same checks to the Skep labels that a file sets directly.
 func (r *labeler) checkOwnLabels(s *types.ServiceConfig, at keyPath) {
 	for _, name := range labelspec.ContainerLabels() {
 		r.label(&s.Labels, name, s.Labels[name], at.to("labels", name))
@@ -109,12 +112,12 @@ func (r *labeler) labelValue(v any, at keyPath) string {
 		}
 		return joined(list)
 	}
-	value := r.word(v, at)
+	value := r.scalarText(v, at)
 	switch {
 	case at.key() == "privileged" && value == "false":
 		return ""
 	case strings.HasPrefix(value, "service:"), strings.HasPrefix(value, "container:"):
-		r.refuse(at, "tasks cannot share namespaces, because they may run on different nodes")
+		r.rejectInProject(at, "tasks cannot share namespaces, because they may run on different nodes")
 		return ""
 	}
 	return value
@@ -124,7 +127,7 @@ func (r *labeler) labelValue(v any, at keyPath) string {
 func (r *labeler) labelContainer(s *types.ServiceConfig, v any, at keyPath) {
 	name, value := containerLabel(at.key()), r.labelValue(v, at)
 	if err := labelspec.Apply(map[string]string{name: value}, &container.Config{}, &container.HostConfig{}); err != nil && !r.noLabels {
-		r.refuse(at, err.Error())
+		r.rejectInProject(at, err.Error())
 		return
 	}
 	r.label(&s.Labels, name, value, at)
@@ -132,13 +135,13 @@ func (r *labeler) labelContainer(s *types.ServiceConfig, v any, at keyPath) {
 
 func (r *labeler) labelItem(item any, at keyPath) string {
 	if long := section(item); long != nil && at.key() == "devices" {
-		source := r.word(long["source"], at)
+		source := r.scalarText(long["source"], at)
 		if devicespec.IsName(source) && cmp.Or(text(long["target"]), source) == source && cmp.Or(text(long["permissions"]), "rwm") == "rwm" {
 			return source
 		}
 		return source + ":" + cmp.Or(text(long["target"]), source) + ":" + cmp.Or(text(long["permissions"]), "rwm")
 	}
-	value := r.word(item, at)
+	value := r.scalarText(item, at)
 	if at.key() == "security_opt" && (strings.HasPrefix(value, "seccomp=") || strings.HasPrefix(value, "seccomp:")) {
 		return "seccomp=" + r.seccompProfile(value[len("seccomp="):], at)
 	}
@@ -153,7 +156,7 @@ func (r *labeler) seccompProfile(name string, at keyPath) string {
 	var profile bytes.Buffer
 	data, err := r.disk.file(scope{dir: r.dir}.resolve(name), false)
 	if err = cmp.Or(err, json.Compact(&profile, data)); err != nil {
-		r.refuse(at, fmt.Sprintf("the seccomp profile %s cannot be read: %v", name, err))
+		r.rejectInProject(at, fmt.Sprintf("the seccomp profile %s cannot be read: %v", name, err))
 		return "builtin"
 	}
 	return profile.String()

@@ -7,7 +7,8 @@ import (
 	"github.com/compose-spec/compose-go/v2/format"
 )
 
-// localize settles what depends on a file's own directory and variables, before it is merged with others.
+// localize resolves everything that depends on a file's own directory and variables, such as relative paths. That must
+// happen before the file is merged with others, which may have another directory.
 func (r *documents) localize(tree map[string]any, s scope) {
 	if r.verbatim {
 		visit(tree, "services.*.extends.file", s.resolveKey)
@@ -42,7 +43,8 @@ func (r *documents) localize(tree map[string]any, s scope) {
 	r.takeVariables(tree, s.variables)
 }
 
-// takeVariables fills in the values that a file takes from variables by their names.
+// takeVariables fills in the entries of environment and build.args that have only a name, and so take their value from
+// the variable of that name.
 func (r *documents) takeVariables(tree map[string]any, variables map[string]string) {
 	visit(tree, "services.*.environment services.*.build.args", func(parent map[string]any, at keyPath) {
 		all, ok := pairs(parent[at.key()])
@@ -71,7 +73,7 @@ func (r *documents) takePayloadVariables(tree map[string]any, variables map[stri
 	})
 }
 
-// resolve returns a path that does not depend on the scope.
+// resolve expands ~, and joins a relative path to the scope's directory. URLs are returned unchanged.
 func (s scope) resolve(name string) string {
 	if home := s.variables["HOME"]; home != "" && strings.HasPrefix(name, "~") {
 		return filepath.Join(home, name[1:])
@@ -82,7 +84,7 @@ func (s scope) resolve(name string) string {
 	return filepath.Join(s.dir, name)
 }
 
-// absolute also accepts the paths of nodes on a client with Windows.
+// absolute reports whether a path is absolute. On a Windows client it also accepts the Linux paths of nodes.
 func absolute(name string) bool { return filepath.IsAbs(name) || strings.HasPrefix(name, "/") }
 
 func (s scope) resolveKey(parent map[string]any, at keyPath) {
@@ -106,7 +108,8 @@ func (s scope) resolveMount(item any) any {
 	if long == nil {
 		return item
 	}
-	long[relativeMark], long["source"] = item, s.resolve(text(long["source"]))
+	long[relativeMark] = item
+	long["source"] = s.resolve(text(long["source"]))
 	if section(item) != nil {
 		long[relativeMark] = text(long["target"])
 	}

@@ -88,7 +88,7 @@ func fitServices(r *report, services types.Services, prefix string) (written map
 	return written
 }
 
-// rename follows [fitServices], whose result is written.
+// rename applies the renames of [fitServices]. written is its result.
 func (e extras) rename(written map[string]string) {
 	if len(written) == 0 {
 		return

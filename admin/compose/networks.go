@@ -23,7 +23,7 @@ func (r networks) replaceBridges() {
 			continue
 		}
 		if len(n.DriverOpts) > 0 {
-			r.ignore(keyPath{"networks", name, "driver_opts"}, "the bridge becomes an overlay network")
+			r.warnIgnored(keyPath{"networks", name, "driver_opts"}, "the bridge becomes an overlay network")
 		}
 		n.Driver, n.DriverOpts = "", nil
 		r.config.Networks[name] = n
@@ -37,17 +37,17 @@ func (r networks) networkMode(s *types.ServiceConfig, keys serviceKeys) {
 	switch mode, at := keys.get("network_mode"); {
 	case mode == "":
 	case mode == "none":
-		r.refuseIsolation(s, at, "give the service a network of its own with internal: true")
+		r.rejectIsolation(s, at, "give the service a network of its own with internal: true")
 	case strings.Contains(mode, ":"):
-		r.refuseIsolation(s, at, insteadOfSharing(s.Name, mode))
+		r.rejectIsolation(s, at, insteadOfSharing(s.Name, mode))
 	case len(s.Networks) > 0:
-		r.refuse(at, "it cannot be combined with the service's networks key")
+		r.rejectInProject(at, "it cannot be combined with the service's networks key")
 	case mode == "host":
 		r.useHostNetwork(s)
 	case mode == "bridge", mode == "default":
-		r.ignore(at, "the service is on the stack's default network")
+		r.warnIgnored(at, "the service is on the stack's default network")
 	default:
-		r.refuse(at, "list the network under the service's networks key instead")
+		r.rejectInProject(at, "list the network under the service's networks key instead")
 	}
 	if name, _ := keys.get("container_name"); name != "" {
 		addAlias(s, name)
@@ -57,14 +57,15 @@ func (r networks) networkMode(s *types.ServiceConfig, keys serviceKeys) {
 	}
 }
 
-// refuseIsolation handles a network_mode that keeps a service off the network, or behind a VPN. Docker drops the key,
-// so the service of a stack file may already run without it. Refusing that one would protect nothing. Without a
-// server nothing is deployed.
-func (r networks) refuseIsolation(s *types.ServiceConfig, at keyPath, instead string) {
+// rejectIsolation handles a network_mode that keeps a service off the network, or behind a VPN. Ignoring it would
+// expose the service, so it is normally an error. It is only a warning in a Swarm stack file whose service already runs
+// without it, because Docker drops the key and an error would protect nothing. The same applies if there is no server,
+// since nothing is then deployed.
+func (r networks) rejectIsolation(s *types.ServiceConfig, at keyPath, instead string) {
 	if !r.isProject && (r.stack.swarm == nil || r.runsWithoutIsolation(s)) {
-		r.alert(at, instead)
+		r.warnAlways(at, instead)
 	} else {
-		r.forbid(at, instead)
+		r.reject(at, instead)
 	}
 }
 
@@ -87,7 +88,7 @@ func (d deployedStack) lastFile() map[string]any {
 	return file.tree
 }
 
-// insteadOfSharing says what to write for a service that wants the network of another container.
+// insteadOfSharing returns advice for a service that asks for the network namespace of another container.
 func insteadOfSharing(service, mode string) string {
 	_, other, _ := strings.Cut(mode, ":")
 	return fmt.Sprintf("each task has a network stack of its own. Remove this line, and move the ports that %[1]s serves from %[2]s to %[1]s. "+
@@ -104,7 +105,7 @@ func (r networks) useHostNetwork(s *types.ServiceConfig) {
 	c.Networks[hostNetwork] = types.NetworkConfig{Name: "host", External: types.External{External: true}}
 	s.Networks = map[string]*types.ServiceNetworkConfig{hostNetwork: nil}
 	if len(s.Ports) > 0 {
-		r.ignore(keyPath{"services", s.Name, "ports"}, "with network_mode: host, the service listens on the node's own addresses")
+		r.warnIgnored(keyPath{"services", s.Name, "ports"}, "with network_mode: host, the service listens on the node's own addresses")
 		s.Ports = nil
 	}
 }

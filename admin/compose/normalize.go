@@ -16,7 +16,7 @@ const (
 	integers = `healthcheck.retries deploy.replicas deploy.update_config.parallelism deploy.rollback_config.parallelism
 		deploy.restart_policy.max_attempts deploy.placement.max_replicas_per_node deploy.resources.limits.pids
 		ports.*.target ulimits.* ulimits.*.hard ulimits.*.soft oom_score_adj scale pids_limit cpu_quota cpu_period`
-	truths = `healthcheck.disable privileged read_only stdin_open tty init volumes.*.read_only volumes.*.volume.nocopy
+	booleans = `healthcheck.disable privileged read_only stdin_open tty init volumes.*.read_only volumes.*.volume.nocopy
 		depends_on.*.required depends_on.*.restart build.no_cache build.pull`
 	texts = `user hostname deploy.resources.*.cpus deploy.resources.*.memory secrets.*.uid secrets.*.gid configs.*.uid
 		configs.*.gid environment.* labels.* deploy.labels.* sysctls.* logging.options.*`
@@ -27,13 +27,14 @@ func inServices(patterns string) string {
 	return "services.*." + strings.Join(strings.Fields(patterns), " services.*.")
 }
 
-// cast gives their types to the values that are texts, as all are that come from variables.
+// cast converts strings to the numbers and booleans that Docker's schema requires. Any value that comes from a variable
+// is a string.
 func cast(r *report, tree map[string]any, isProject bool) {
 	decimal := func(s string) (any, error) { return strconv.Atoi(s) }
 	castEach(r, tree, inServices(integers), "a whole number", decimal)
 	castEach(r, tree, inServices("deploy.update_config.max_failure_ratio deploy.rollback_config.max_failure_ratio"), "a number", func(s string) (any, error) { return strconv.ParseFloat(s, 64) })
-	castEach(r, tree, inServices(truths)+" networks.*.internal networks.*.attachable networks.*.external volumes.*.external secrets.*.external configs.*.external",
-		"true or false", parseTruth)
+	castEach(r, tree, inServices(booleans)+" networks.*.internal networks.*.attachable networks.*.external volumes.*.external secrets.*.external configs.*.external",
+		"true or false", parseBool)
 	if !isProject {
 		castEach(r, tree, inServices("secrets.*.mode configs.*.mode ports.*.published"), "a whole number", decimal)
 		return
@@ -57,14 +58,15 @@ func castEach(r *report, tree map[string]any, patterns, want string, parse func(
 	visit(tree, patterns, func(parent map[string]any, at keyPath) {
 		if s, ok := parent[at.key()].(string); ok {
 			v, err := parse(s)
-			if parent[at.key()] = v; err != nil {
+			parent[at.key()] = v
+			if err != nil {
 				r.fail(at, "%.100q is not %s", s, want)
 			}
 		}
 	})
 }
 
-func parseTruth(s string) (any, error) {
+func parseBool(s string) (any, error) {
 	switch strings.ToLower(s) {
 	case "y", "yes", "true", "on":
 		return true, nil
@@ -119,14 +121,15 @@ func hostList(v any) any {
 	return list
 }
 
-// normalizeEmptyCommand handles what removes the image's entrypoint or command. In a spec, nothing
-// means the image's.
+// normalizeEmptyCommand handles an empty entrypoint or command, which in Compose clears that of the image. In a service
+// spec an empty value means "use the image's", so an empty entrypoint becomes [""], and an empty command without an
+// entrypoint cannot be expressed.
 func normalizeEmptyCommand(r *report, service map[string]any, at keyPath) {
 	switch v := service[at.key()]; {
 	case v != "" && len(items(v)) > 0:
 	case at.key() == "entrypoint":
 		service["entrypoint"] = []any{""}
 	case service["entrypoint"] == nil:
-		r.ignore(at, "a service without a command or an entrypoint runs the image's command")
+		r.warnIgnored(at, "a service without a command or an entrypoint runs the image's command")
 	}
 }

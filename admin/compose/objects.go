@@ -19,7 +19,7 @@ import (
 	"skep/admin/api"
 )
 
-// objectsReader reads one request.
+// objectsReader converts the Compose file of one request into services, networks, secrets and configs.
 type objectsReader struct {
 	req       api.StackRequest
 	namespace convert.Namespace
@@ -30,7 +30,8 @@ type objectsReader struct {
 	size int
 }
 
-// ReadObjects returns the objects of a stack. Each error is a mistake in the request.
+// ReadObjects returns the services, networks, secrets and configs of a stack. If the request is missing files that the
+// Compose file refers to, the result only lists the files. Every error describes a problem in the request.
 func ReadObjects(ctx context.Context, name string, req api.StackRequest) (api.StackObjects, error) {
 	return ReadObjectsWith(ctx, name, req, func(p *Project) error {
 		if p.Specification && req.Swarm != nil {
@@ -78,7 +79,9 @@ func (r *objectsReader) load(adapt func(*Project) error) (*types.Config, error) 
 	if err = adapt(&p); err != nil {
 		return nil, err
 	}
-	r.inline, r.out.Warnings, r.out.Unset = p.Inline, slices.Concat(p.Alerts, p.Warnings), p.Unset
+	r.inline = p.Inline
+	r.out.Warnings = slices.Concat(p.Alerts, p.Warnings)
+	r.out.Unset = p.Unset
 	r.out.KeepImages = slices.Concat(r.req.KeepImages, p.KeepImages)
 	r.out.Inactive = slices.Concat(r.req.Inactive, p.Inactive)
 	if r.req.Swarm != nil { // a translated file always looks like a stack file
@@ -164,8 +167,8 @@ func completeContainer(c *swarm.ContainerSpec) error {
 	return nil
 }
 
-// anyName is the client of the conversion, which only lists secrets and configs. It
-// finds each name, without an ID.
+// anyName is a fake client for Docker's converter, which only uses it to list secrets and configs. It reports that
+// every requested name exists, with an empty ID.
 type anyName struct{ client.APIClient }
 
 func (anyName) SecretList(_ context.Context, o client.SecretListOptions) (list client.SecretListResult, _ error) {

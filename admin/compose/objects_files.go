@@ -14,8 +14,8 @@ import (
 	"skep/admin/api"
 )
 
-// file returns a file of the request, and notes that it is needed. A missing one is empty, so that
-// the reading goes on and finds the others.
+// file returns a file of the request, and records that it is needed. A missing file is returned as empty, so that
+// reading continues and finds all missing files at once.
 func (r *objectsReader) file(name string, optional bool) ([]byte, error) {
 	name = path.Clean(name)
 	data, ok := r.req.Files[name]

@@ -10,7 +10,7 @@ import (
 	"skep/store/labelspec"
 )
 
-// dependencies turns depends_on and links into the order of start.
+// dependencies turns depends_on and links into the label that sets the start order of services.
 type dependencies struct {
 	*report
 	budget *budget
@@ -30,7 +30,7 @@ func (r dependencies) translate(stack string, services map[string]*types.Service
 	}
 	state := map[string]bool{}
 	for _, name := range sortedKeys(services) {
-		r.breakCircles(name, after, state)
+		r.breakCycles(name, after, state)
 		if _, isWritten := services[name].Deploy.Labels[labelspec.After]; isWritten {
 			orders[stack+"_"+name] = []string{}
 		} else if len(after[name]) > 0 {
@@ -54,7 +54,7 @@ func (r dependencies) dependsOn(name string, services map[string]*types.ServiceC
 			r.fail(at.to(other, unknownKey(long, "condition required")), "unknown key")
 		case s == nil && text(long["required"]) == "false":
 		case s == nil:
-			r.refuse(at.to(other), "the stack has no such service, or its profile is not active")
+			r.rejectInProject(at.to(other), "the stack has no such service, or its profile is not active")
 		case condition == "service_completed_successfully":
 			s.Deploy.Mode = strings.TrimSuffix(cmp.Or(s.Deploy.Mode, "replicated"), "-job") + "-job"
 			// A swarm would repeat a job that fails, and half a migration must not run twice unasked.
@@ -74,9 +74,9 @@ func (r dependencies) dependsOn(name string, services map[string]*types.ServiceC
 func (r dependencies) links(name string, services map[string]*types.ServiceConfig) (after []string) {
 	for _, link := range items(r.extras[name]["links"]) {
 		at := keyPath{"services", name, "links", itemKey(link)}
-		other, alias, _ := strings.Cut(r.word(link, at), ":")
+		other, alias, _ := strings.Cut(r.scalarText(link, at), ":")
 		if services[other] == nil {
-			r.refuse(at, "the stack has no service "+other)
+			r.rejectInProject(at, "the stack has no service "+other)
 			continue
 		}
 		r.budget.values += len(services[other].Networks)
@@ -91,17 +91,17 @@ func (r dependencies) links(name string, services map[string]*types.ServiceConfi
 	return after
 }
 
-// breakCircles removes the dependencies by which a service would wait for itself. In done, a service
-// has false while those that it waits for are looked at.
-func (r dependencies) breakCircles(name string, after map[string][]string, done map[string]bool) {
+// breakCycles reports and removes the dependencies that would make a service wait for itself. It is a depth-first
+// search: done is false for a service while its dependencies are visited, and true afterwards.
+func (r dependencies) breakCycles(name string, after map[string][]string, done map[string]bool) {
 	if _, seen := done[name]; seen {
 		return
 	}
 	done[name] = false
 	after[name] = slices.DeleteFunc(after[name], func(other string) bool {
-		r.breakCircles(other, after, done)
+		r.breakCycles(other, after, done)
 		if !done[other] {
-			r.refuse(keyPath{"services", name, "depends_on", other}, name+" and "+other+" would wait for each other")
+			r.rejectInProject(keyPath{"services", name, "depends_on", other}, name+" and "+other+" would wait for each other")
 		}
 		return !done[other]
 	})

@@ -1,7 +1,8 @@
 package compose
 
-// The loader's own parser compares each key of a mapping with all others, and has no limit on depth
-// or on what aliases stand for. This one gives the same values at a cost in proportion to them.
+// Managers parse Compose files from users, so a file must not be able to exhaust their CPU or memory. The parser of
+// Docker's loader takes quadratic time in the keys of a mapping, and limits neither depth nor the expansion of YAML
+// aliases. This one produces the same values in linear time, within a [budget], and records the line of each.
 
 import (
 	"errors"
@@ -26,7 +27,7 @@ var (
 	ErrTooLarge = errors.New("with its aliases, variables and files it has more than 16777216 bytes: split it into several stacks")
 )
 
-// budget counts what a file expands to.
+// budget counts the values and bytes that the files expand to.
 type budget struct {
 	values, bytes int
 	// tagged is set once a file has had !reset or !override.
@@ -35,7 +36,8 @@ type budget struct {
 
 // spend accounts for n bytes, and returns an error once a limit is passed.
 func (b *budget) spend(n int) error {
-	switch b.bytes += n; {
+	b.bytes += n
+	switch {
 	case b.values > maxValues:
 		return errTooManyValues
 	case b.bytes > MaxExpanded:
@@ -44,7 +46,7 @@ func (b *budget) spend(n int) error {
 	return nil
 }
 
-// parser makes values of the nodes of one file.
+// parser converts the YAML nodes of one file into maps, slices and scalars.
 type parser struct {
 	*budget
 	file string
@@ -52,9 +54,9 @@ type parser struct {
 	goDates bool
 }
 
-// parse returns the mapping that a file is.
+// parse parses a file, whose top level must be a mapping.
 func (b parser) parse(text []byte) (document, error) {
-	if marks(text) > maxValues {
+	if estimateValues(text) > maxValues {
 		return document{}, errTooManyValues
 	}
 	root, next, err := decode(b.file, text)
@@ -73,8 +75,9 @@ func (b parser) errorf(line int, format string, args ...any) error {
 	return fmt.Errorf("%s: %s", place{file: b.file, line: line}, fmt.Sprintf(format, args...))
 }
 
-// marks estimates the values of a text before it is parsed. Each value needs one of these signs.
-func marks(text []byte) (n int) {
+// estimateValues estimates the number of values in a text before it is parsed, by counting the punctuation that each
+// value needs.
+func estimateValues(text []byte) (n int) {
 	for i := range len(text) {
 		switch text[i] {
 		case ',', '[', '{':
@@ -88,7 +91,8 @@ func marks(text []byte) (n int) {
 	return n
 }
 
-// position is where a value is. The loader makes a text of each value's path, so its length counts.
+// position is where a value is in the file. Docker's loader builds a string of each value's path, so the length of the
+// path is charged to the budget.
 type position struct {
 	depth, pathLength int
 	place             *place
@@ -162,14 +166,16 @@ func (b parser) mapping(n *yaml.Node, at position) (map[string]any, error) {
 		if first, twice := lines[key.Value]; twice {
 			return nil, b.errorf(line, "mapping key %.200q already defined at line %d", key.Value, first)
 		}
-		if lines[key.Value] = line; key.ShortTag() == "!!merge" {
+		lines[key.Value] = line
+		if key.ShortTag() == "!!merge" {
 			merged = n.Content[i+1]
 			continue
 		}
 		tag := resolved(n.Content[i+1]).Tag
 		here := &place{file: b.file, line: line, replaces: tag == "!reset" || tag == "!override"}
 		b.tagged = b.tagged || here.replaces
-		if at.place.add(key.Value, here); tag == "!reset" {
+		at.place.add(key.Value, here)
+		if tag == "!reset" {
 			continue
 		}
 		v, err := b.value(n.Content[i+1], at.below(key.Value, here))

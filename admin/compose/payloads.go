@@ -9,7 +9,7 @@ import (
 	"github.com/docker/cli/cli/compose/types"
 )
 
-// inlinePrefix starts what stands for the file of a secret or config that has none.
+// inlinePrefix starts the placeholder file name of a secret or config that has no file.
 const inlinePrefix = "inline:"
 
 // payloads collects the secrets and configs whose data is in a Compose file or a variable.
@@ -42,7 +42,8 @@ func (r *payloads) takeInline(tree map[string]any) {
 	}
 }
 
-// fileOf returns the file of a secret or config, after it has given one to inline data.
+// fileOf returns the file of a secret or config. Inline content is first moved to r.inline, and gets a placeholder as
+// its file.
 func (r *payloads) fileOf(o map[string]any, at keyPath) string {
 	content, inline := scalar(o["content"])
 	switch {
@@ -50,7 +51,8 @@ func (r *payloads) fileOf(o map[string]any, at keyPath) string {
 		r.fail(at, "it must have only one of file, content and environment")
 	case inline:
 		key := inlinePrefix + strings.Join(at, "-")
-		o["file"], r.inline[key] = key, []byte(content)
+		o["file"] = key
+		r.inline[key] = []byte(content)
 		delete(o, "content")
 	case o["environment"] != nil:
 		r.fail(at.to("environment"), "the variable %s is not set", text(o["environment"]))
@@ -67,7 +69,8 @@ func (r *payloads) takeFromStackFile(tree map[string]any) {
 	})
 }
 
-// restoreKeys undoes what Docker's loader has made of the keys of inline data, which it takes for relative paths.
+// restoreKeys restores the placeholders of inline data. Docker's loader mistakes them for relative paths, and prepends
+// the project's directory.
 func (r *payloads) restoreKeys(c *types.Config) {
 	keyOf := func(file string) string {
 		if _, isInline := r.inline[filepath.Base(file)]; isInline {

@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// document is a file, or what several have become.
+// document is a parsed Compose file, or the result of merging several.
 type document struct {
 	tree   map[string]any
 	places *place
@@ -14,11 +14,12 @@ type document struct {
 	next int
 }
 
-// place is where a value was written. Places form a tree like that of the values.
+// place is the file and line at which a value was written, for messages. Places form a tree with the same shape as the
+// values.
 type place struct {
 	file string
 	line int
-	// replaces is set for !reset and !override: what earlier files say here does not count.
+	// replaces is set for !reset and !override, which discard the value from earlier files.
 	replaces bool
 	below    map[string]*place
 }

@@ -15,7 +15,7 @@ import (
 // maxPorts limits the ports of all services. The loader makes an entry for each port of a range.
 const maxPorts = 20_000
 
-// binding is an entry of ports in its parts.
+// binding is an entry of ports, split into its parts.
 type binding struct{ address, published, target, protocol string }
 
 // portAddresses collects the addresses that published ports are bound to.
@@ -27,7 +27,7 @@ type portAddresses struct {
 	ports int
 }
 
-// rename follows [fitServices], whose result is written.
+// rename applies the renames of [fitServices]. written is its result.
 func (r *portAddresses) rename(written map[string]string) {
 	for fit, name := range written {
 		r.byService[fit] = r.byService[name]
@@ -40,17 +40,21 @@ func (r *portAddresses) takeAddresses(service map[string]any, at keyPath) {
 	if !ok {
 		return // the schema refuses it
 	}
-	bound, seen, kept := map[string][]string{}, map[string]bool{}, []any{}
+	bound := map[string][]string{}
+	seen := map[string]bool{}
+	kept := []any{}
 	for _, item := range list {
 		here := at.to(itemKey(item))
 		b, rest := r.splitPort(item, here)
-		if r.ports += max(count(b.published), count(b.target)); r.ports > maxPorts {
+		r.ports += max(count(b.published), count(b.target))
+		if r.ports > maxPorts {
 			r.fail(at, "the stack publishes more than %d ports", maxPorts)
 			return
 		}
 		r.bind(bound, b, here)
 		if key := fmt.Sprint(rest); !seen[key] {
-			seen[key], kept = true, append(kept, rest)
+			seen[key] = true
+			kept = append(kept, rest)
 		}
 	}
 	service["ports"] = kept
@@ -118,7 +122,7 @@ func (r *portAddresses) bind(bound map[string][]string, b binding, at keyPath) {
 	ports, err := network.ParsePortRange(b.published)
 	if err != nil || ports.Start() == 0 {
 		if !address.IsUnspecified() && (err == nil || b.published == "") { // a wrong number is named elsewhere
-			r.refuse(at, "to bind a port to "+b.address+", specify its published port number")
+			r.rejectInProject(at, "to bind a port to "+b.address+", specify its published port number")
 		}
 		return
 	}
@@ -137,7 +141,8 @@ func portKey(port uint32, protocol string) string {
 	return strings.TrimSuffix(fmt.Sprint(port, "/", cmp.Or(strings.ToLower(protocol), "tcp")), "/tcp")
 }
 
-// labelFor returns the value of the label that binds the ports that a service has in the end to their addresses.
+// labelFor returns the value of the label that binds a service's ports to their addresses. It covers only the ports
+// that remain after all files are merged.
 func (r *portAddresses) labelFor(s *types.ServiceConfig) string {
 	var list []string
 	for _, p := range s.Ports {

@@ -12,7 +12,8 @@ import (
 	"gopkg.in/yaml.v3"
 )
 
-// Print returns a file from which docker's loader gets config, whichever variables are set.
+// Print returns config as a stack file. Dollar signs are escaped, so Docker's loader reads the same config back
+// whichever variables are set.
 func Print(config *types.Config) ([]byte, error) {
 	root, err := nodeOf(config)
 	if err != nil {
@@ -51,8 +52,9 @@ func encode(v any) ([]byte, error) {
 	return emit(root)
 }
 
-// nodeOf returns a value as YAML. The library damages a text of several lines that begins with white
-// space if it writes that as a block. In the flow style it quotes every such text, so the way leads through that.
+// nodeOf converts a value to a YAML node. The YAML library corrupts a multi-line string that starts with white space if
+// it writes it as a block. In flow style it quotes every such string, so we encode in flow style, and then switch back
+// to block style where that is safe.
 func nodeOf(v any) (*yaml.Node, error) {
 	var root yaml.Node
 	err := root.Encode(struct {
@@ -68,7 +70,8 @@ func nodeOf(v any) (*yaml.Node, error) {
 // unflow removes the brackets and quotes that only the flow style needs.
 func unflow(n *yaml.Node) {
 	safeBlock := strings.Contains(n.Value, "\n") && strings.TrimLeftFunc(n.Value, unicode.IsSpace) == n.Value
-	if n.Style &^= yaml.FlowStyle | yaml.SingleQuotedStyle; safeBlock {
+	n.Style &^= yaml.FlowStyle | yaml.SingleQuotedStyle
+	if safeBlock {
 		n.Style = 0
 	}
 	for _, child := range n.Content {
@@ -110,7 +113,7 @@ func mergedByDocker(o Options) (config *types.Config, err error) {
 		}
 		details.ConfigFiles = append(details.ConfigFiles, types.ConfigFile{Filename: source.Name, Config: d.tree})
 	}
-	err = guarded(func() (err error) {
+	err = catchPanic(func() (err error) {
 		config, err = loader.Load(details, func(o *loader.Options) { o.SkipInterpolation = true })
 		return err
 	})

@@ -10,17 +10,17 @@ import (
 	"github.com/docker/go-units"
 )
 
-// maxFailures limits the mistakes that one error names.
+// maxFailures limits how many errors in the files are reported at once.
 const maxFailures = 20
 
-// report collects the mistakes and warnings of one reading, each with its file and line. The reading goes on after
-// a mistake, so that the user learns of all at once.
+// report collects the errors and warnings from reading a project, each with its file and line. Reading continues after
+// an error, so that the user sees all of them at once.
 type report struct {
-	// places are those of all files so far.
+	// places has the positions of the keys in all files read so far.
 	places           *place
 	failures         []error
 	warnings, alerts []string
-	// lenient makes [report.refuse] only warn.
+	// lenient is set for a Swarm stack file. It makes [report.rejectInProject] only warn.
 	lenient bool
 }
 
@@ -36,28 +36,29 @@ func (r *report) warn(at keyPath, format string, args ...any) {
 	r.warnings = append(r.warnings, r.places.name(at)+": "+fmt.Sprintf(format, args...))
 }
 
-// ignore names what is left out although the stack works without it.
-func (r *report) ignore(at keyPath, why string) { r.warn(at, "it has no effect: %s", why) }
+// warnIgnored warns that a key is ignored. It is for keys that the stack works without.
+func (r *report) warnIgnored(at keyPath, why string) { r.warn(at, "it has no effect: %s", why) }
 
-// alert is [report.ignore] for what every deploy has to say again.
-func (r *report) alert(at keyPath, why string) {
+// warnAlways is like [report.warnIgnored], but the warning is shown at every deploy and not just the first.
+func (r *report) warnAlways(at keyPath, why string) {
 	r.alerts = append(r.alerts, r.places.name(at)+": it has no effect: "+why)
 }
 
-// refuse names what the stack would not work without. A stack file is deployed all the same, as it is by Docker.
-func (r *report) refuse(at keyPath, why string) {
+// rejectInProject is for an unsupported key that the stack would not work without. It is an error in a Compose project.
+// In a Swarm stack file it is only a warning, because Docker would deploy that file.
+func (r *report) rejectInProject(at keyPath, why string) {
 	if r.lenient {
-		r.ignore(at, why)
+		r.warnIgnored(at, why)
 	} else {
-		r.forbid(at, why)
+		r.reject(at, why)
 	}
 }
 
-// forbid refuses a key in both kinds of stacks.
-func (r *report) forbid(at keyPath, why string) { r.fail(at, "it cannot be deployed: %s", why) }
+// reject reports an unsupported key as an error, in both kinds of stacks.
+func (r *report) reject(at keyPath, why string) { r.fail(at, "it cannot be deployed: %s", why) }
 
-// word returns a value that must be neither a list nor a mapping.
-func (r *report) word(v any, at keyPath) string {
+// scalarText returns a value as a string. It reports an error if the value is a list or a mapping.
+func (r *report) scalarText(v any, at keyPath) string {
 	s, ok := scalar(v)
 	if !ok && v != nil {
 		r.fail(at, "it must be a string or a number")
@@ -81,8 +82,8 @@ func (r *report) size(s string, at keyPath) types.UnitBytes {
 	return types.UnitBytes(n)
 }
 
-// guarded returns the error of f. The libraries panic at some values of a wrong type.
-func guarded(f func() error) (err error) {
+// catchPanic calls f, and turns a panic into an error. The Compose libraries panic on some values of the wrong type.
+func catchPanic(f func() error) (err error) {
 	defer func() {
 		if cause := recover(); cause != nil {
 			err = fmt.Errorf("a value has the wrong type: %v", cause)

@@ -18,7 +18,7 @@ type serviceKeys struct {
 
 // get returns the value of a key, and its path.
 func (r serviceKeys) get(key string) (string, keyPath) {
-	return r.word(r.values[key], r.at.to(key)), r.at.to(key)
+	return r.scalarText(r.values[key], r.at.to(key)), r.at.to(key)
 }
 
 // apply translates the keys that have an equivalent below deploy.
@@ -114,9 +114,9 @@ func (r serviceKeys) keepsImage() bool {
 		r.warn(at, "it is treated as 'missing': a node that does not have the image gets it from another node or from its registry")
 		return true
 	case policy == "daily", policy == "weekly", policy == "refresh", strings.HasPrefix(policy, "every_"):
-		r.ignore(at, "every deploy looks up the tag in the registry, unless the policy is 'missing'")
+		r.warnIgnored(at, "every deploy looks up the tag in the registry, unless the policy is 'missing'")
 	case policy != "" && policy != "always" && policy != "build":
-		r.ignore(at, "expected always, missing, never or build")
+		r.warnIgnored(at, "expected always, missing, never or build")
 	}
 	return false
 }

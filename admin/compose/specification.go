@@ -25,7 +25,7 @@ func (r *reader) readSpecification() error {
 	normalize(d.tree, true)
 	visit(d.tree, inServices("entrypoint command"), func(service map[string]any, at keyPath) { normalizeEmptyCommand(r.report, service, at) })
 	cast(r.report, d.tree, true)
-	if err = guarded(func() (err error) {
+	if err = catchPanic(func() (err error) {
 		d.tree, err = override.EnforceUnicity(d.tree)
 		return err
 	}); err != nil {
@@ -59,7 +59,7 @@ func (r *reader) needServices() error {
 	return nil
 }
 
-// model returns the files as one, with all that they include and extend.
+// model merges the files into one document, with everything that they include and extend.
 func (r *reader) model() (d document, err error) {
 	if r.Variables, err = r.documents.disk.projectVariables(r.Options); err != nil {
 		return d, err
@@ -73,7 +73,8 @@ func (r *reader) model() (d document, err error) {
 	return d, err
 }
 
-// declaredName returns the last name that a file gives the project. It leaves mistakes to the reading proper.
+// declaredName returns the last top-level name in the files. It ignores errors, which are reported when the files are
+// read.
 func declaredName(o Options) (name string) {
 	probe := newDocuments(o, true)
 	for _, source := range o.Files {
@@ -84,7 +85,7 @@ func declaredName(o Options) (name string) {
 	return name
 }
 
-// projectName keeps of a name what the name of an image can have.
+// projectName removes the characters from a name that are not valid in the name of an image.
 func projectName(name string) string {
 	words := strings.FieldsFunc(strings.ToLower(name), func(c rune) bool {
 		return (c < 'a' || c > 'z') && (c < '0' || c > '9') && c != '-' && c != '_'

@@ -5,14 +5,19 @@ import (
 	"strings"
 )
 
-// translated are the keys of a service that docker's converter does not use, and [reader.translate] does.
+// Docker's loader rejects or drops many keys of the Compose Specification. This file takes them out of a parsed file
+// before the loader sees it. Those that Skep can translate are kept for [reader.translate], and the others are
+// reported.
+
+// translated lists the keys of a service that Docker's converter does not use, and [reader.translate] does.
 const translated = `build expose container_name links depends_on network_mode restart platform pull_policy scale
 	mem_limit mem_reservation cpus cpu_quota cpu_period pids_limit`
 
-// gap is something that a stack cannot have.
-type gap struct {
+// unsupportedKey describes Compose keys that a stack does not support. patterns is as in [visit], and why is the
+// explanation for the user.
+type unsupportedKey struct {
 	patterns, why string
-	// needed is set if a stack is unlikely to do without it what it is meant to.
+	// needed is set if a stack is unlikely to work as intended without the key, which is then an error.
 	needed bool
 	// dockerDrops is set if docker stack deploy accepts a needed key, so that running stacks may have it.
 	dockerDrops bool
@@ -20,8 +25,8 @@ type gap struct {
 	harmless string
 }
 
-func gaps() []gap {
-	return []gap{
+func unsupportedKeys() []unsupportedKey {
+	return []unsupportedKey{
 		{patterns: inServices("volumes_from volume_driver"), why: "define a top-level volume, and mount it in each service", needed: true},
 		{patterns: inServices("pre_start post_start pre_stop"), why: "services have no hooks: use the entrypoint, or the label skep.pre-deploy", needed: true},
 		{patterns: "models " + inServices("models provider"), why: "it needs a Docker Compose plugin", needed: true},
@@ -43,10 +48,10 @@ func gaps() []gap {
 	}
 }
 
-// split leaves in a file only what docker's converter uses. It keeps what can be translated, and
-// names the rest.
+// split removes everything from a file that Docker's converter does not use. It saves what can be translated, and
+// reports the rest.
 func (r *reader) split(tree map[string]any) {
-	dropGaps(r.report, tree)
+	dropUnsupported(r.report, tree)
 	r.paths().takeRequiredPaths(tree)
 	checkOpenSections(r.report, tree)
 	r.paths().warnOfRelativeBinds(tree)
@@ -65,18 +70,18 @@ func (r *reader) paths() paths {
 	}
 }
 
-// dropGaps removes and names the keys that a stack cannot have.
-func dropGaps(r *report, tree map[string]any) {
-	for _, g := range gaps() {
+// dropUnsupported removes and reports the keys that a stack does not support.
+func dropUnsupported(r *report, tree map[string]any) {
+	for _, g := range unsupportedKeys() {
 		visit(tree, g.patterns, func(parent map[string]any, at keyPath) {
 			switch {
 			case g.harmless != "" && text(parent[at.key()]) == g.harmless:
 			case g.dockerDrops:
-				r.refuse(at, g.why)
+				r.rejectInProject(at, g.why)
 			case g.needed:
-				r.forbid(at, g.why)
+				r.reject(at, g.why)
 			default:
-				r.ignore(at, g.why)
+				r.warnIgnored(at, g.why)
 			}
 			delete(parent, at.key())
 		})
@@ -91,7 +96,7 @@ func checkOpenSections(r *report, tree map[string]any) {
 	} {
 		visit(tree, inServices(patterns), func(_ map[string]any, at keyPath) {
 			if unknownKey(map[string]any{at.key(): nil}, known) != "" {
-				r.refuse(at, "the key is unknown")
+				r.rejectInProject(at, "the key is unknown")
 			}
 		})
 	}
@@ -101,7 +106,8 @@ func checkOpenSections(r *report, tree map[string]any) {
 type extras map[string]map[string]any
 
 func (r *reader) takeExtras(services map[string]any, at keyPath) {
-	service, taken := section(services[at.key()]), map[string]any{}
+	service := section(services[at.key()])
+	taken := map[string]any{}
 	for key, value := range service {
 		if containerLabel(key) != "" || slices.Contains(strings.Fields(translated), key) {
 			taken[key] = value
@@ -109,7 +115,8 @@ func (r *reader) takeExtras(services map[string]any, at keyPath) {
 		}
 	}
 	merged, err := merge(r.budget, document{tree: r.extras[at.key()]}, document{tree: taken, places: r.report.places.find(at)}, keyPath{"services", "x"})
-	if r.extras[at.key()] = merged.tree; err != nil {
+	r.extras[at.key()] = merged.tree
+	if err != nil {
 		r.report.failures = append(r.report.failures, err)
 	}
 }

@@ -53,7 +53,7 @@ func (r *reader) mergeStackFiles(details types.ConfigDetails) error {
 	}
 	r.out.Name = cmp.Or(r.out.Name, projectName(filepath.Base(r.Dir)))
 	r.warnOfDotEnv()
-	return guarded(func() error { return mendMerged(r.out.Config, details.ConfigFiles) })
+	return catchPanic(func() error { return fixMerged(r.out.Config, details.ConfigFiles) })
 }
 
 // load hands files without variables to docker's loader.
@@ -61,7 +61,7 @@ func (r *reader) load(details types.ConfigDetails) error {
 	if err := cmp.Or(r.budget.spend(0), r.report.failed()); err != nil {
 		return err
 	}
-	err := guarded(func() (err error) {
+	err := catchPanic(func() (err error) {
 		r.out.Config, err = loader.Load(details, func(o *loader.Options) { o.SkipInterpolation, o.SkipValidation = true, true })
 		return err
 	})

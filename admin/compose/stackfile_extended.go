@@ -5,9 +5,10 @@ import (
 	"github.com/docker/cli/cli/compose/types"
 )
 
-// A stack that runs from a Swarm stack file may get a key that only Compose knows. That key is applied, and the rest
-// must give the specs that it gave before. So each step here leaves alone what Docker accepts, and Docker's rules
-// still apply to variables, env files, commands and the merging of files.
+// A user may add a key that only Compose supports to a stack that was deployed as a Swarm stack file. That key must be
+// applied, and the rest of the file must still produce the same specs as before. Each step here therefore leaves
+// unchanged whatever Docker accepts, and Docker's rules still apply to variables, env files, commands and the merging
+// of files.
 
 // readExtendedStackFiles is [reader.readStackFiles] with the keys of the Compose Specification.
 func (r *reader) readExtendedStackFiles() error {
@@ -62,7 +63,7 @@ func (r *documents) stackFile(source Source, top scope) (document, error) {
 	// A service and its base may have the same item in a list. The other services stay as they are written.
 	services := section(d.tree["services"])
 	for _, name := range extending {
-		if err = guarded(func() error {
+		if err = catchPanic(func() error {
 			one, err := override.EnforceUnicity(map[string]any{"services": map[string]any{name: services[name]}})
 			services[name] = section(one["services"])[name]
 			return err

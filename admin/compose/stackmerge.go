@@ -8,7 +8,7 @@ import (
 	"github.com/docker/cli/cli/compose/types"
 )
 
-// mendMerged corrects the result of Docker's loader for a service that is defined in several files. The loader makes
+// fixMerged corrects the result of Docker's loader for a service that is defined in several files. The loader makes
 // three mistakes when it merges them:
 //
 //   - It keeps one port for each published number, so 443/udp replaces 443/tcp.
@@ -17,7 +17,7 @@ import (
 //
 // These lists are therefore merged again from the files. They are sorted as the loader sorts them, so a service that
 // was not affected keeps its spec, and is not restarted.
-func mendMerged(config *types.Config, files []types.ConfigFile) error {
+func fixMerged(config *types.Config, files []types.ConfigFile) error {
 	for i := range config.Services {
 		s := &config.Services[i]
 		layers, err := layersOf(s.Name, files)

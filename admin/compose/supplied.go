@@ -8,10 +8,12 @@ import (
 	"strings"
 )
 
-// Git usually ignores .env and the override file, so another checkout lacks them, and nothing in the Compose file says
-// that they are needed. A deploy therefore records what such files have supplied, and the next one compares.
+// Git usually ignores .env and the override file, so they are missing from other checkouts, and nothing in the Compose
+// file says that they are needed. A deploy therefore records which settings such files have supplied, so that the next
+// one can detect that they would be lost.
 
-// SuppliesBackups stands among the names in [Project.Supplied] for the option backup of a volume.
+// SuppliesBackups is a pseudo-variable in [Project.Supplied]. It means that the file sets the option backup of a
+// volume.
 const SuppliesBackups = "x-backup"
 
 // noteSupplied notes the variables to which a file of variables gives a value.

@@ -14,7 +14,8 @@ import (
 	"skep/store/plaintext"
 )
 
-// decode returns the first document of a file as people save it, and the line of a second one, or 0.
+// decode returns the first YAML document of a file, and the line of a second one, or 0. It tolerates what editors and
+// copying from a web page add to a file.
 func decode(name string, text []byte) (root *yaml.Node, next int, err error) {
 	text = plaintext.Normalize(text)
 	if root, next, err = firstDocument(text); err == nil && root.Kind == yaml.MappingNode {
@@ -45,8 +46,8 @@ func firstDocument(text []byte) (root *yaml.Node, next int, err error) {
 	return first.Content[0], next, nil
 }
 
-// withoutDecoration empties the lines that mean nothing and that the parser refuses: the fences of
-// Markdown, the directive with YAML's version, and blank lines or comments that start with a tab.
+// withoutDecoration blanks the lines that have no meaning but that the parser rejects: Markdown fences, the %YAML
+// directive, and blank lines or comments that start with a tab.
 func withoutDecoration(text []byte) []byte {
 	var out bytes.Buffer
 	for line := range bytes.Lines(text) {
@@ -70,7 +71,8 @@ func explain(name string, text []byte, err error) error {
 	number := 0
 	for line := range bytes.Lines(text) {
 		indent := line[:len(line)-len(bytes.TrimLeft(line, " \t"))]
-		if number++; (number == at.line || number == at.line+1) && bytes.Contains(indent, []byte("\t")) {
+		number++
+		if (number == at.line || number == at.line+1) && bytes.Contains(indent, []byte("\t")) {
 			return fmt.Errorf("%s: the line is indented with a tab; YAML allows only spaces", place{file: name, line: number})
 		}
 		if (number == at.line || number == at.line-1) && bytes.Contains(line, []byte("\u00a0")) {

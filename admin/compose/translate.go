@@ -85,7 +85,8 @@ func dropRepeated(r *report, s *types.ServiceConfig) {
 		left[v.Target]++
 	}
 	s.Volumes = slices.DeleteFunc(s.Volumes, func(v types.ServiceVolumeConfig) bool {
-		if left[v.Target]--; left[v.Target] > 0 {
+		left[v.Target]--
+		if left[v.Target] > 0 {
 			r.warn(keyPath{"services", s.Name, "volumes"}, "there are several mounts at %s, and only the last one is used", v.Target)
 		}
 		return left[v.Target] > 0
@@ -96,7 +97,8 @@ func unique[T comparable](list []T) (out []T) {
 	seen := map[T]bool{}
 	for _, item := range list {
 		if !seen[item] {
-			seen[item], out = true, append(out, item)
+			seen[item] = true
+			out = append(out, item)
 		}
 	}
 	return out

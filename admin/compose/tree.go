@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-// keyPath has the keys that lead to a value.
+// keyPath is the path of a value in a parsed file, such as {"services", "web", "ports"}.
 type keyPath []string
 
 func (p keyPath) to(keys ...string) keyPath { return slices.Concat(p, keys) }
@@ -46,13 +46,13 @@ func descend(v any, pattern []string, at keyPath, f func(map[string]any, keyPath
 
 func sortedKeys[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }
 
-// section returns a mapping, and nil for any other value.
+// section returns v if it is a mapping, and otherwise nil.
 func section(v any) map[string]any {
 	m, _ := v.(map[string]any)
 	return m
 }
 
-// items returns a list. Any other value stands for a list of one.
+// items returns v if it is a list. Any other value except nil is returned as a list of one.
 func items(v any) []any {
 	if list, ok := v.([]any); ok || v == nil {
 		return list
@@ -60,7 +60,7 @@ func items(v any) []any {
 	return []any{v}
 }
 
-// scalar returns a text, a number or a truth value as a text.
+// scalar formats a string, number or boolean as a string. It reports false for any other value.
 func scalar(v any) (string, bool) {
 	switch v := v.(type) {
 	case nil, []any, map[string]any:
@@ -91,7 +91,8 @@ func pairs(v any) (all map[string]any, ok bool) {
 				return all, false
 			}
 			key, value, set := strings.Cut(pair, "=")
-			if all[key] = nil; set {
+			all[key] = nil
+			if set {
 				all[key] = value
 			}
 		}

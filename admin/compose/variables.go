@@ -90,7 +90,7 @@ type Variable struct {
 	Private bool
 }
 
-// use notes a variable that has a value. An empty one is as good as none, because a default takes its place.
+// use records a variable that is set. An empty one counts as unset, because a default would replace it.
 func (in interpolator) use(name, value string, at keyPath) {
 	if value == "" {
 		in.uses.unset[name] = true
@@ -102,7 +102,8 @@ func (in interpolator) use(name, value string, at keyPath) {
 	in.uses.set[name] = Variable{Value: value, Private: !isOpen && (!isKnown || was.Private)}
 }
 
-// substitutionCost is for compose-go, which reads the rest of a line again after each default.
+// substitutionCost estimates the work of substituting the variables in s. compose-go reads the rest of a line again
+// after each default, so the cost is quadratic.
 func substitutionCost(s string) (n int) {
 	for line := range strings.Lines(s) {
 		n += strings.Count(line, "${") * len(line)
@@ -123,13 +124,14 @@ func (in interpolator) lookup(name, s string, at keyPath) (string, bool) {
 	in.budget.bytes += len(s)
 	in.noteEmptied(name, s, at)
 	reported := in.uses.unset[name]
-	in.uses.unset[name] = reported
+	in.uses.unset[name] = reported // adds the name to the map, without marking it as reported
 	for _, operator := range []string{":", "-", "+", "?"} {
 		if strings.Contains(s, "${"+name+operator) {
 			return "", false
 		}
 	}
-	if in.uses.unset[name] = true; !reported {
+	in.uses.unset[name] = true
+	if !reported {
 		in.report.warnings = append(in.report.warnings, in.file.find(at).String()+": variable "+name+" is not set, so it is empty")
 	}
 	return "", true // or compose-go would log it too

@@ -21,10 +21,12 @@ import (
 	"skep/store/tunnel"
 )
 
-// vantage says how this computer reaches the swarm. The address that the swarm has for a node may be of no use here:
-// it may be in a provider's private network, or be that of a router which forwards nothing.
-type vantage struct {
-	// manager is the node that the command talks to, and host is where it does. host is empty if that is not known.
+// clientView describes how this computer reaches the swarm, so that a deploy can print addresses that work for its
+// user. The address that the swarm has for a node may be useless here: it may be in a provider's private network, or
+// belong to a router that forwards nothing.
+type clientView struct {
+	// manager is the node that the command is connected to, and host the name or address by which it reaches that node.
+	// host is empty if it is not known.
 	manager swarm.Node
 	host    string
 	// runsOn has a node that runs a task, by the ID of the service.
@@ -33,7 +35,7 @@ type vantage struct {
 	proxied bool
 }
 
-func (f *follower) vantage(ctx context.Context) vantage {
+func (f *follower) viewOfSwarm(ctx context.Context) clientView {
 	// After an error, ports are shown without an address.
 	c := f.docker.Client()
 	info, _ := c.Info(ctx, client.InfoOptions{})
@@ -43,7 +45,7 @@ func (f *follower) vantage(ctx context.Context) vantage {
 	for _, n := range nodes.Items {
 		byID[n.ID] = n
 	}
-	v := vantage{manager: byID[info.Info.Swarm.NodeID], runsOn: map[string]swarm.Node{}}
+	v := clientView{manager: byID[info.Info.Swarm.NodeID], runsOn: map[string]swarm.Node{}}
 	v.host = hostOf(f.docker.DockerEndpoint().Host, v.manager)
 	if v.usesIPv6() {
 		var status api.HTTPStatus
@@ -69,7 +71,7 @@ func hostOf(endpoint string, manager swarm.Node) string {
 }
 
 // addresses returns where clients reach a service: the URLs of its HTTP routes, and its published ports.
-func (v vantage) addresses(s swarm.Service) (list []string) {
+func (v clientView) addresses(s swarm.Service) (list []string) {
 	routes, _ := httpspec.Parse(s.Spec.Labels) // the swarm has validated the labels
 	for _, r := range routes {
 		scheme := "https://"
@@ -96,7 +98,7 @@ func (v vantage) addresses(s swarm.Service) (list []string) {
 }
 
 // usesIPv6 reports whether this computer reaches the manager's host only by IPv6.
-func (v vantage) usesIPv6() bool {
+func (v clientView) usesIPv6() bool {
 	if a, err := netip.ParseAddr(v.host); err == nil {
 		return a.Is6()
 	}
@@ -104,14 +106,15 @@ func (v vantage) usesIPv6() bool {
 }
 
 // relays reports whether a service's ports in ingress mode respond on IPv6 at the manager.
-func (v vantage) relays(s swarm.Service) bool {
+func (v clientView) relays(s swarm.Service) bool {
 	manager := object.Node{Node: v.manager}
 	on, _ := httpspec.IPv6(s.Spec.Labels, v.proxied || manager.WithoutIPv4())
 	return on
 }
 
-// address describes a port that is bound to some addresses, or to none, and has a task on node.
-func (v vantage) address(p swarm.PortConfig, bound []netip.Addr, node swarm.Node) string {
+// address returns how to reach a published port. bound has the IP addresses that the port is bound to, if any, and node
+// runs a task of its service.
+func (v clientView) address(p swarm.PortConfig, bound []netip.Addr, node swarm.Node) string {
 	port := strings.TrimSuffix(strconv.Itoa(int(p.PublishedPort))+"/"+string(p.Protocol), "/tcp")
 	inOneNetwork := isPrivate(v.host) && isPrivate(node.Status.Addr)
 	switch {

@@ -27,7 +27,7 @@ func TestAddress_IsOneThatThisComputerReaches(t *testing.T) {
 		{"tcp://10.0.0.11:2376", "host", near, "10.0.0.12:8080"},
 		{"tcp://10.0.0.11:2376", "host", home, "port 8080 of node home"},
 	} {
-		v := vantage{manager: manager, host: hostOf(c.api, manager)}
+		v := clientView{manager: manager, host: hostOf(c.api, manager)}
 		if got := v.address(swarm.PortConfig{PublishedPort: 8080, Protocol: "tcp", PublishMode: c.mode}, nil, c.on); got != c.want {
 			t.Errorf("by %s, mode %s on %s: got %s, want %s", c.api, c.mode, c.on.ID, got, c.want)
 		}
@@ -50,7 +50,7 @@ func TestAddresses_ShowIPv6OnlyWhereThePortResponds(t *testing.T) {
 	} {
 		manager := swarm.Node{ID: "m1", Status: swarm.NodeStatus{Addr: "2001:db8::1"}}
 		manager.Description.Engine.Labels = map[string]string{"skep.ipv6-only": c.ipv6Only}
-		v := vantage{manager: manager, host: manager.Status.Addr, proxied: c.proxied, runsOn: map[string]swarm.Node{"web": manager}}
+		v := clientView{manager: manager, host: manager.Status.Addr, proxied: c.proxied, runsOn: map[string]swarm.Node{"web": manager}}
 		s := swarm.Service{ID: "web", Endpoint: swarm.Endpoint{Ports: []swarm.PortConfig{{PublishedPort: 80, Protocol: "tcp", PublishMode: c.mode}}}}
 		s.Spec.Labels = c.labels
 		if got := v.addresses(s)[0]; !strings.HasPrefix(got, c.want) {

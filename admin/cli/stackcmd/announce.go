@@ -19,9 +19,9 @@ import (
 // to the host. And it can raise the swarm's format level, the version of the swarm's stored state, after which older
 // versions of Skep cannot be used. This file has the warnings for both.
 
-// consequences returns a warning for each label that gives a deployed service access to the host that it has not
-// had. The file need not have changed: an earlier version of Skep may have deployed it without those labels.
-func (p *prepared) consequences(running map[string]swarm.ServiceSpec) (list []string) {
+// hostAccessWarnings returns a warning for each label that gives a deployed service access to the host that it did not
+// have before. The file need not have changed: an older version of Skep may have deployed it without those labels.
+func (p *prepared) hostAccessWarnings(running map[string]swarm.ServiceSpec) (list []string) {
 	for _, s := range p.Config.Services {
 		deployed := running[p.Name+"_"+s.Name].TaskTemplate.ContainerSpec
 		options := labelspec.Options(s.Labels)

@@ -30,8 +30,8 @@ func ReplaceBuild(root *cobra.Command, docker command.Cli) {
 	}
 }
 
-// runBuild runs the command build with some arguments. The container of a step that fails is removed, since nobody
-// would look for it.
+// runBuild runs the build command with the given arguments. The container of a failed step is removed, because during a
+// deploy nobody would look for it.
 func runBuild(ctx context.Context, c *buildCli, args []string) error {
 	cmd := newCommand(c)
 	if err := cmd.ParseFlags(append([]string{"--force-rm"}, args...)); err != nil {
@@ -48,15 +48,15 @@ func newCommand(c *buildCli) *cobra.Command {
 	return cmd
 }
 
-// buildCli is the command line with a client that sends the inputs of the flags.
+// buildCli wraps Docker's CLI with a client that adds the secrets and named contexts to the build request.
 type buildCli struct {
 	command.Cli
 	secrets, contexts []string
-	// inline has the data of more secrets by their IDs, which so is written to no disk.
+	// inline has the data of further secrets, by ID. They are passed in memory so that they are never written to disk.
 	inline map[string][]byte
-	// id is the parameter buildid.
+	// id is sent as the query parameter "buildid".
 	id string
-	// sender sends the request in place of the usual client. It may be nil.
+	// sender, if not nil, sends the request instead of the usual client.
 	sender client.APIClient
 }
 

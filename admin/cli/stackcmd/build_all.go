@@ -32,7 +32,8 @@ func (d *deployer) buildAll(ctx context.Context, checkout mounts.Checkout, proje
 			advice = append(advice, b.Place+": the service uses the existing image "+b.Image+"; add --build to build it first")
 			continue
 		}
-		// This build may begin with an earlier one, whose name the deploy of another stack may have taken since.
+		// This build may use an image that we have built before, as in FROM. The deploy of another stack may have moved
+		// that tag since, so set it again.
 		for name, id := range d.built {
 			if _, err := d.docker.Client().ImageTag(ctx, client.ImageTagOptions{Source: id, Target: name}); err != nil {
 				advice = append(advice, fmt.Sprintf("%s: the build may not find image %s: %v", b.Place, name, err))

@@ -17,8 +17,8 @@ import (
 	"skep/exec/buildspec"
 )
 
-// parseInputs reads the values of the flags. The caller closes the data of the inputs, also after
-// an error.
+// parseInputs reads the values of --secret and --build-context. The caller must close the data of the inputs, even
+// after an error.
 func parseInputs(secrets, contexts []string, warnings io.Writer) (inputs []buildspec.Input, err error) {
 	if len(secrets)+len(contexts) > buildspec.MaxInputs {
 		return nil, fmt.Errorf("a build accepts at most %d secrets and named contexts", buildspec.MaxInputs)
@@ -26,7 +26,7 @@ func parseInputs(secrets, contexts []string, warnings io.Writer) (inputs []build
 	for _, text := range secrets {
 		in, err := readSecret(text, warnings)
 		if err != nil {
-			return inputs, fmt.Errorf("--secret: %w", err) // not its text, which may be a value by mistake
+			return inputs, fmt.Errorf("--secret: %w", err) // do not quote the flag's value, which may contain the secret by mistake
 		}
 		inputs = append(inputs, in)
 	}
@@ -61,10 +61,13 @@ func parseSecret(text string) (secret, error) {
 		}
 		*to = value
 	}
-	if s.id == "" || kind != "" && kind != "file" && kind != "env" {
+	isKnownKind := kind == "" || kind == "file" || kind == "env"
+	if s.id == "" || !isKnownKind {
 		return s, malformed
 	}
-	if _, set := os.LookupEnv(s.id); kind == "env" || kind == "" && s.file == "" && set {
+	_, isVariable := os.LookupEnv(s.id)
+	defaultsToVariable := kind == "" && s.file == "" && isVariable
+	if kind == "env" || defaultsToVariable {
 		s.variable = cmp.Or(s.variable, s.file, s.id)
 	}
 	s.file = cmp.Or(s.file, s.id)
@@ -124,7 +127,7 @@ func openContext(text string) (in buildspec.Input, err error) {
 	return in, err
 }
 
-// openDirectory returns a directory as a tar, without what its .dockerignore names.
+// openDirectory returns a directory as a tar archive, without the files that its .dockerignore excludes.
 func openDirectory(dir string) (io.ReadCloser, error) {
 	dir, err := filepath.EvalSymlinks(dir)
 	if err != nil {

@@ -14,8 +14,8 @@ import (
 // quickBuild is how long a deploy waits for a build before it shows the build's output.
 const quickBuild = 10 * time.Second
 
-// buildLog holds the output of a build back. Most builds of a deploy come from the cache, and their steps would bury
-// the lines that say what changes. The output is shown if the build fails or takes long.
+// buildLog buffers the output of a build. Most builds of a deploy come from the cache, and their steps would bury the
+// lines that say what changes. The output is shown only if the build fails or takes longer than [quickBuild].
 type buildLog struct {
 	out   io.Writer
 	timer *time.Timer
@@ -49,7 +49,7 @@ func (l *buildLog) show() {
 	}
 }
 
-// end returns the builder's warnings in the output that is not shown.
+// end is called when the build has finished. If the output was not shown, it returns the builder's warnings from it.
 func (l *buildLog) end(hasFailed bool) (warnings []string) {
 	if wasQuick := l.timer.Stop(); hasFailed || !wasQuick {
 		l.show()

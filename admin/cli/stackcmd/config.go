@@ -70,8 +70,8 @@ func translated(ctx context.Context, docker command.Cli, o compose.Options, dir 
 	return compose.Print(p.Config)
 }
 
-// asDeployed returns a project as the server would get it from skep stack deploy. Without the name of a stack, a file
-// that Docker accepts is read as Docker's command reads it.
+// asDeployed returns a project as the server would get it from "skep stack deploy". Without a stack name, a file that
+// Docker accepts is read as "docker stack config" reads it.
 func asDeployed(ctx context.Context, docker command.Cli, o compose.Options) (compose.Project, error) {
 	if o.Stack == "" {
 		p, err := compose.Load(o)
@@ -80,8 +80,8 @@ func asDeployed(ctx context.Context, docker command.Cli, o compose.Options) (com
 		}
 		o.Stack = p.Name
 	}
-	s, answers := optionalServer(ctx, docker)
-	if !answers {
+	s, responds := optionalServer(ctx, docker)
+	if !responds {
 		return compose.Load(o)
 	}
 	p, _, err := s.load(ctx, o, inspectImages)
@@ -93,7 +93,7 @@ func merged(ctx context.Context, docker command.Cli, o compose.Options) (_ []byt
 	if o.Stack == "" {
 		return compose.Merged(o)
 	}
-	if s, answers := optionalServer(ctx, docker); answers {
+	if s, responds := optionalServer(ctx, docker); responds {
 		if o.Swarm, err = s.swarmOf(ctx, o.Stack); err != nil {
 			return nil, err
 		}
@@ -101,15 +101,17 @@ func merged(ctx context.Context, docker command.Cli, o compose.Options) (_ []byt
 	return compose.Merged(o)
 }
 
-// optionalServer returns the server if it answers soon, and knows the kinds of stacks. The command works without one.
-func optionalServer(ctx context.Context, docker command.Cli) (_ target, answers bool) {
+// optionalServer returns the server if it responds quickly and supports Compose projects. "stack config" also works
+// without a server.
+func optionalServer(ctx context.Context, docker command.Cli) (_ target, responds bool) {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
 	s, err := askServer(ctx, docker)
 	return s, err == nil && s.runsAsCompose()
 }
 
-// writeInline writes the data that has no file to a directory, and makes the project refer to it.
+// writeInline writes the secrets and configs that have no file to a directory, and makes the project refer to those
+// files.
 func writeInline(p compose.Project, dir string) error {
 	dir, err := filepath.Abs(dir)
 	if err = cmp.Or(err, os.MkdirAll(dir, 0o700)); err != nil {

@@ -16,7 +16,8 @@ import (
 	"skep/admin/compose"
 )
 
-// deployer reads, builds and uploads a project, and makes a release of it.
+// deployer implements "skep stack deploy". It reads a project, builds its images, uploads its files, and submits the
+// release.
 type deployer struct {
 	input
 	docker command.Cli
@@ -65,7 +66,7 @@ func (d *deployer) run(cmd *cobra.Command, args []string) error {
 	if err != nil {
 		return err
 	}
-	defer d.announceLevel(cmd.Context(), s) // a deploy that fails, or that the client carries out, may raise it too
+	defer d.announceLevel(cmd.Context(), s) // a deploy that fails, or that the client runs, may raise it too
 	return d.deploy(cmd, o, p)
 }
 
@@ -74,7 +75,8 @@ func resolveMode(cmd *cobra.Command) string {
 	return mode
 }
 
-// prepare does all that can fail without a change to the stack: it plans, checks and builds.
+// prepare does everything that does not change the stack, so that most failures leave it untouched: it plans the
+// mounts, asks the server for a dry run, and builds the images.
 func (d *deployer) prepare(cmd *cobra.Command, s target, o compose.Options, project compose.Project) (*prepared, error) {
 	ctx := cmd.Context()
 	look := inspectImages
@@ -100,7 +102,7 @@ func (d *deployer) prepare(cmd *cobra.Command, s target, o compose.Options, proj
 	if err != nil {
 		return nil, err
 	}
-	if first != look {
+	if first != look { // the images exist now, so their volumes can be inspected
 		if p, err = s.prepare(ctx, o, look); err != nil {
 			return nil, err
 		}
@@ -110,13 +112,13 @@ func (d *deployer) prepare(cmd *cobra.Command, s target, o compose.Options, proj
 	p.Warnings = append(p.Warnings, buildAdvice...)
 	d.warn(p.Alerts...)
 	d.warn(slices.Concat(p.folders.Withheld, p.folders.Remedies)...)
-	if !s.takesWholeRelease() { // otherwise its reply has those that are new
+	if !s.acceptsWholeRelease() { // a newer server returns the warnings itself, without those of the last deploy
 		d.warn(slices.Concat(p.Warnings, checked.Warnings)...)
 	}
 	return p, nil
 }
 
-// isSet returns the value of one of docker's switches.
+// isSet returns the value of a boolean flag of Docker's command.
 func isSet(cmd *cobra.Command, name string) bool {
 	value, _ := cmd.Flags().GetBool(name) // docker's command defines it
 	return value
@@ -183,7 +185,8 @@ func (d *deployer) deploy(cmd *cobra.Command, o compose.Options, p *prepared) er
 	return followErr
 }
 
-// addImages tells a request which images were built, and with login the user's logins for the others.
+// addImages lists the built images in a request. If login is set, it also adds the user's credentials for the
+// registries of all images.
 func (d *deployer) addImages(req *api.ReleaseRequest, p *prepared, login bool) error {
 	for _, b := range p.Builds {
 		if d.build {
@@ -211,15 +214,16 @@ func (d *deployer) addImages(req *api.ReleaseRequest, p *prepared, login bool) e
 	return nil
 }
 
-// finishUnstored does what a swarm does by itself for the releases that it stores.
-func (d *deployer) finishUnstored(ctx context.Context, p *prepared, reply api.ReleaseReply, file api.StackFile, unfit error) {
+// finishUnstored cleans up old uploads and stores the Compose file after a release that the client has run. For a
+// stored release, the swarm does both itself.
+func (d *deployer) finishUnstored(ctx context.Context, p *prepared, reply api.ReleaseReply, file api.StackFile, fileErr error) {
 	if err := p.folders.Tidy(ctx); err != nil {
 		d.warn("cannot delete the files uploaded by earlier deploys: " + err.Error())
 	}
 	if reply.NotStored != "" {
 		fmt.Fprintln(d.docker.Err(), "The swarm keeps no history of this stack:", apiclient.Printable(reply.NotStored))
 	}
-	if err := keep(ctx, d.docker, p.Name, file, unfit); err != nil {
+	if err := storeFile(ctx, d.docker, p.Name, file, fileErr); err != nil {
 		fmt.Fprintln(d.docker.Err(), "The stack is deployed, but its Compose file is not stored for the dashboard:", apiclient.Printable(err.Error()))
 	}
 }

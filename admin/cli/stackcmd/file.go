@@ -19,9 +19,9 @@ import (
 	"skep/store/plaintext"
 )
 
-// The swarm keeps the Compose file of a stack, with the values of its variables, so that the dashboard can show it
-// and deploy it again. Users with the role viewer can read that file, so it must not reveal secrets. This file
-// decides what is sent.
+// The swarm stores the Compose file of a stack, with the values of its variables, so that the dashboard can show it and
+// deploy it again. Users with the role viewer can read that file, so it must not reveal secrets. This file decides what
+// is sent.
 
 // fileOf returns the file that the swarm is to keep for a project. Several Compose files are merged into one.
 // The value of a variable that goes into a build or a secret stays on this computer, and its name is listed as
@@ -39,8 +39,8 @@ func fileOf(o compose.Options, p compose.Project) (file api.StackFile, err error
 	for _, source := range o.Files {
 		names = append(names, namedVariables(string(plaintext.Normalize(source.Text)), set)...)
 	}
-	if len(o.Profiles) > 0 || set[ofProfiles] != "" {
-		names = append(names, ofProfiles)
+	if len(o.Profiles) > 0 || set[profilesVariable] != "" {
+		names = append(names, profilesVariable)
 	}
 	file.Variables = map[string]string{}
 	for _, name := range slices.Compact(slices.Sorted(slices.Values(names))) {
@@ -57,8 +57,8 @@ func fileOf(o compose.Options, p compose.Project) (file api.StackFile, err error
 	return file, err
 }
 
-// ofProfiles is the variable that selects Compose's profiles.
-const ofProfiles = "COMPOSE_PROFILES"
+// profilesVariable is the variable that selects Compose's profiles.
+const profilesVariable = "COMPOSE_PROFILES"
 
 // variableUse matches an escaped dollar, $NAME, or a name that stands alone and so takes its value
 // from the environment.
@@ -88,13 +88,13 @@ func unfitToKeep(files []compose.Source) error {
 	return nil
 }
 
-// keep sends the file separately, for a deployment that the swarm has not stored as a release. unfit is the error of
-// [fileOf]. The result says why the file is not kept. It is nil for Docker and for older nodes, which are not
-// expected to keep files.
-func keep(ctx context.Context, docker command.Cli, name string, file api.StackFile, unfit error) error {
+// storeFile sends the file separately, for a deploy that the swarm has not stored as a release. fileErr is the error of
+// [fileOf]. The result says why the file was not stored. It is nil for Docker and for older nodes, which are not
+// expected to store files.
+func storeFile(ctx context.Context, docker command.Cli, name string, file api.StackFile, fileErr error) error {
 	var reply api.StackFile
 	var err error
-	if unfit != nil {
+	if fileErr != nil {
 		// The file must not be sent. The request finds out whether the server keeps files at all.
 		err = apiclient.Get(ctx, docker.Client(), route(name, "file"), &reply)
 	} else {
@@ -108,5 +108,5 @@ func keep(ctx context.Context, docker command.Cli, name string, file api.StackFi
 	case reply.NotKept != "":
 		return errors.New(reply.NotKept)
 	}
-	return unfit
+	return fileErr
 }

@@ -26,11 +26,11 @@ import (
 // changes. If the server has not stored the release, the command sends the steps itself. The output is the same.
 
 const (
-	// absence is how long the server may be away, or without a leader, while the client waits for a release.
-	absence    = 2 * time.Minute
+	// maxOutage is how long the server may be unreachable, or without a leader, while the client waits for a release.
+	maxOutage  = 2 * time.Minute
 	retryPause = 500 * time.Millisecond
-	// mostFields limits how many changed fields of a service are named.
-	mostFields = 6
+	// maxFields limits how many changed fields of a service are named.
+	maxFields = 6
 )
 
 // follower prints the progress of one release, and decides when the command may end.
@@ -41,27 +41,29 @@ type follower struct {
 	// detach ends the command as soon as the release has begun. With untilAll it also waits until all steps
 	// are sent. quiet suppresses the progress.
 	detach, untilAll, quiet bool
-	// atomic makes it an error that a release lacks edits. A task can write to a folder after the plan has compared it.
+	// atomic makes it an error if the release could not apply all changes to files. That can happen despite the earlier
+	// check, because a task can write to a volume after the plan has compared it.
 	atomic bool
 	// allSent is called once, when all steps are sent. It may be nil.
 	allSent func() error
-	// fills has the names of the new volumes to which allSent copies their first files.
+	// fills has the names of the new volumes to which allSent copies their initial files.
 	fills []string
 
 	// steps is the plan of the release.
 	steps []api.StackStep
-	// withheld is what the plan leaves out.
+	// withheld describes the changes that the plan could not deploy.
 	withheld []string
 	// shown is the release as it was printed last, and isSent says whether all its steps are sent.
 	shown  api.Release
 	isSent bool
-	// said has the states that were printed.
-	said []string
+	// printedStates has the states of services that were already printed.
+	printedStates []string
 }
 
 func isUnsent(s api.ReleaseService) bool { return s.Action != object.StepKeep && !s.Sent }
 
-// follow prints the plan of a release and its progress, and returns an error unless it succeeds or is left to the swarm.
+// follow prints the plan of a release and its progress. It returns an error unless the release succeeds or the command
+// detaches from it.
 func (f *follower) follow(ctx context.Context, reply api.ReleaseReply) error {
 	f.steps = reply.Steps
 	f.withheld = reply.Withheld
@@ -69,14 +71,14 @@ func (f *follower) follow(ctx context.Context, reply api.ReleaseReply) error {
 	printLines(f.docker.Out(), reply.Notes)
 	f.printUploads()
 	if reply.Run != nil {
-		return f.carryOut(ctx, reply.Run)
+		return f.runLocally(ctx, reply.Run)
 	}
 	r, history, err := f.await(ctx, reply.Number)
 	switch {
 	case err != nil:
 		return err
 	case r.Outcome == object.Deploying:
-		fmt.Fprintf(f.docker.Err(), "Release %d is deploying in the background%s. Check it with 'skep stack history %s', or deploy with --detach=false to wait for it.\n", r.Number, withheld(r), f.stack)
+		fmt.Fprintf(f.docker.Err(), "Release %d is deploying in the background%s. Check it with 'skep stack history %s', or deploy with --detach=false to wait for it.\n", r.Number, withheldClause(r), f.stack)
 		return nil
 	case f.detach && f.isSent && r.Outcome != object.Succeeded: // the exit code must not depend on how soon the outcome is known
 		f.warn(fmt.Sprintf("release %d has not succeeded: %s", r.Number, r.Error))
@@ -88,7 +90,7 @@ func (f *follower) follow(ctx context.Context, reply api.ReleaseReply) error {
 	goesBack := r.Atomic || history.Releases[len(history.Releases)-1].Origin != 0
 	switch {
 	case err == nil && f.atomic && len(r.Withheld) > 0:
-		return fmt.Errorf("release %d of %s runs%s. %s", r.Number, f.stack, withheld(r), filetree.ConflictAdvice)
+		return fmt.Errorf("release %d of %s runs%s. %s", r.Number, f.stack, withheldClause(r), filetree.ConflictAdvice)
 	case err == nil:
 		f.printLastLine(fmt.Sprintf("Release %d of %s has succeeded", r.Number, f.stack), r)
 	case r.Origin != 0:
@@ -111,31 +113,32 @@ func (f *follower) printUploads() {
 	}
 }
 
-// printLastLine prints the result of a release that has not failed. Not even --quiet hides edits that have not arrived.
+// printLastLine prints the result of a release that has not failed. If some changes were not deployed, it does so even
+// with --quiet.
 func (f *follower) printLastLine(result string, r api.Release) {
 	if !f.quiet || len(r.Withheld) > 0 {
-		fmt.Fprintf(f.docker.Out(), "%s%s.\n", result, withheld(r))
+		fmt.Fprintf(f.docker.Out(), "%s%s.\n", result, withheldClause(r))
 	}
 }
 
-// complete adds what the plan leaves out to a release that the swarm has stored without that list.
-func (f *follower) complete(r api.Release) api.Release {
+// addWithheld copies the plan's list of undeployed changes into a release that the swarm has stored without it.
+func (f *follower) addWithheld(r api.Release) api.Release {
 	if len(r.Withheld) == 0 {
 		r.Withheld = f.withheld
 	}
 	return r
 }
 
-// withheld returns the clause about the edits and images that a release lacks, or "".
-func withheld(r api.Release) string {
+// withheldClause returns the end of a sentence that lists the files and images that a release did not deploy, or "".
+func withheldClause(r api.Release) string {
 	if len(r.Withheld) == 0 {
 		return ""
 	}
 	return ", but " + apiclient.Printable(strings.TrimSuffix(strings.Join(r.Withheld, "; "), "."))
 }
 
-// carryOut runs a release that the server has left to the client.
-func (f *follower) carryOut(ctx context.Context, r *object.Release) error {
+// runLocally runs a release that the server has left to the client.
+func (f *follower) runLocally(ctx context.Context, r *object.Release) error {
 	r.AtOnce = r.AtOnce || f.detach // a client that detaches cannot send steps later
 	remote := newRemoteStack(f.docker.Client(), f.stack)
 	runner := release.Runner{
@@ -150,7 +153,7 @@ func (f *follower) carryOut(ctx context.Context, r *object.Release) error {
 	if err := runner.Run(ctx, r); err != nil {
 		return err
 	}
-	result := f.complete(release.View(r))
+	result := f.addWithheld(release.View(r))
 	if r.Outcome != object.Deploying {
 		if err := f.report(ctx, result); err != nil {
 			return err
@@ -158,7 +161,7 @@ func (f *follower) carryOut(ctx context.Context, r *object.Release) error {
 	}
 	switch {
 	case !slices.ContainsFunc(result.Services, func(s api.ReleaseService) bool { return s.Action != object.StepKeep }):
-		fmt.Fprintf(f.docker.Out(), "No service changes%s.\n", withheld(result))
+		fmt.Fprintf(f.docker.Out(), "No service changes%s.\n", withheldClause(result))
 	case r.Outcome == object.Succeeded:
 		f.printLastLine("Stack "+f.stack+" is deployed", result)
 	}
@@ -175,7 +178,7 @@ func (f *follower) await(ctx context.Context, number uint64) (r api.Release, his
 		if i < 0 {
 			return r, history, fmt.Errorf("stack %s was removed during release %d", f.stack, number)
 		}
-		r = f.complete(history.Releases[i])
+		r = f.addWithheld(history.Releases[i])
 		if err = f.show(r); err != nil {
 			return r, history, err
 		}
@@ -205,7 +208,7 @@ func (f *follower) next(ctx context.Context, version uint64) (api.History, error
 		}
 		refusal, isRefused := errors.AsType[*apiclient.ServerError](err)
 		isPermanent := isRefused && refusal.Status < http.StatusInternalServerError
-		if isPermanent || time.Since(lostSince) > absence {
+		if isPermanent || time.Since(lostSince) > maxOutage {
 			return history, err
 		}
 		if err = pace.Pause(ctx, retryPause); err != nil {
@@ -232,7 +235,7 @@ func (f *follower) followRollback(ctx context.Context, failed api.Release, failu
 		case last.Origin == 0: // the newer release is not a rollback
 			return fmt.Errorf("%w\nIt is not rolled back, because release %d has superseded it", failure, last.Number)
 		default:
-			fmt.Fprintf(f.docker.Out(), "\nRelease %d has failed. %s\n", failed.Number, goingBack(f.stack, last.Origin))
+			fmt.Fprintf(f.docker.Out(), "\nRelease %d has failed. %s\n", failed.Number, rollbackNotice(f.stack, last.Origin))
 			f.warn(last.Warnings...)
 			back := &follower{docker: f.docker, stack: f.stack, warn: f.warn, quiet: f.quiet}
 			r, _, err := back.await(ctx, last.Number)
@@ -255,22 +258,23 @@ func (f *follower) show(r api.Release) error {
 		if i < len(f.shown.Services) {
 			before = f.shown.Services[i]
 		}
-		retreats := r.Outcome == object.Deploying && s.Fails
+		isReverting := r.Outcome == object.Deploying && s.Fails
 		switch {
-		case retreats && !before.Fails:
+		case isReverting && !before.Fails:
 			fmt.Fprintf(f.docker.Out(), "The old version does not start, so service %s returns to the version from before the rollback\n", s.Name)
-		case s.Sent && !before.Sent && s.Action != object.StepKeep && !retreats:
+		case s.Sent && !before.Sent && s.Action != object.StepKeep && !isReverting:
 			fmt.Fprintln(f.docker.Out(), f.sentLine(s))
 		}
-		// A command that leaves says what is still to come. One that stays says only what is unusual, and each thing once.
-		isOfInterest := !s.Routine && r.Outcome == object.Deploying && !slices.Contains(f.said, s.State)
+		// Without --detach we print only unusual states, and each one once. With --detach we print the services that
+		// are still waiting to be sent.
+		isOfInterest := !s.Routine && r.Outcome == object.Deploying && !slices.Contains(f.printedStates, s.State)
 		if f.detach {
 			isOfInterest = isUnsent(s)
 		}
 		isNews := s.Action != object.StepKeep && s.State != before.State && s.State != "" && !f.waitsForUs(s)
 		if isNews && isOfInterest && !f.quiet {
 			fmt.Fprintln(f.docker.Out(), progressLine(s))
-			f.said = append(f.said, s.State)
+			f.printedStates = append(f.printedStates, s.State)
 		}
 	}
 	f.shown = r
@@ -305,14 +309,14 @@ func (f *follower) sentLine(s api.ReleaseService) string {
 		return "Updating service " + s.Name
 	}
 	fields := changedFields(f.steps[i].Changes)
-	if len(fields) > mostFields {
-		fields = append(fields[:mostFields], "and more")
+	if len(fields) > maxFields {
+		fields = append(fields[:maxFields], "and more")
 	}
 	return apiclient.Printable(strings.TrimSuffix(fmt.Sprintf("Updating service %s (id: %s): %s", s.Name, f.steps[i].ID, strings.Join(fields, ", ")), ": "))
 }
 
-// changedFields names each changed field once. The labels and secrets in which Skep keeps an image's name and the
-// project's files get the words that the user knows them by.
+// changedFields names each changed field once. Skep's internal labels and secrets, which hold an image's name and the
+// project's files, are shown as "Image" and "Files".
 func changedFields(changes []api.StackChange) (fields []string) {
 	hasOtherFiles := slices.ContainsFunc(changes, func(c api.StackChange) bool { return api.IsPartName(c.From) || api.IsPartName(c.To) })
 	for _, c := range changes {

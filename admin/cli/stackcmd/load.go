@@ -27,7 +27,7 @@ const (
 
 var errNoFile = errors.New("specify a Compose file (with --compose-file): this directory has no compose.yaml")
 
-// input has the flags that say what to read, beside docker's own for the files.
+// input has the flags that select what to read, in addition to Docker's --compose-file.
 type input struct {
 	envFiles, profiles []string
 	allowEmpty         bool
@@ -48,11 +48,13 @@ func (in *input) options(cmd *cobra.Command, stdin io.Reader, name string) (o co
 	o = compose.Options{Stack: name, Variables: environment(os.Environ()), ReadFile: readFile, EnvFiles: in.envFiles, Profiles: in.profiles}
 	paths, _ := cmd.Flags().GetStringSlice(filesFlag) // each command defines it
 	if len(paths) == 0 {
-		// As under Compose, the current folder's .env counts even if it names files in another one.
+		// As in Compose, the current directory's .env is used even if it selects files in another one.
 		if o.Variables, err = compose.Variables(o); err != nil {
 			return o, err
 		}
-		if paths, o.Specification = defaultFiles(o.Variables), true; len(paths) == 0 {
+		paths = defaultFiles(o.Variables)
+		o.Specification = true // "docker stack deploy" always needs -c, so this is a Compose project
+		if len(paths) == 0 {
 			return o, errNoFile
 		}
 	}
@@ -108,15 +110,16 @@ func defaultFiles(variables map[string]string) (paths []string) {
 	return paths
 }
 
-// read returns the files of a command, once it is known that they have no mistake, and the server that is to get
-// them. first is the project before any image is looked into. It prints the stack's kind if that is new.
+// read loads and validates the Compose files of a command, and queries the server's capabilities. first is the project
+// as it is without inspecting any image. If this deploy decides whether the stack is a Compose project or a Swarm stack
+// file, read prints that.
 func (in *input) read(cmd *cobra.Command, docker command.Cli, name string) (o compose.Options, first compose.Project, s target, err error) {
 	if o, err = in.options(cmd, docker.In(), name); err != nil {
 		return o, first, s, err
 	}
 	if s, err = askServer(cmd.Context(), docker); err != nil {
-		_, mistake := compose.Load(o) // which the user can mend meanwhile
-		return o, first, s, cmp.Or(mistake, err)
+		_, loadErr := compose.Load(o) // an error in the files comes first: the user can fix it without a server
+		return o, first, s, cmp.Or(loadErr, err)
 	}
 	s.allowEmpty = in.allowEmpty
 	if first, _, err = s.load(cmd.Context(), o, skipImages); err == nil && first.KindNote != "" {

@@ -17,16 +17,15 @@ import (
 	"skep/store/object"
 )
 
-// skep dashboard serves the web page from this program, and forwards the page's requests to a node. The page deploys
-// a stack as a release: an ordered change of all its services, which the swarm carries out. A node below
-// [api.ReleaseLevel] does not know releases, so for such a node this process handles the page's requests to plan and
-// to deploy.
+// "skep dashboard" serves the web page from the local binary, and forwards the page's requests to a node. The page
+// deploys a stack as a release, which the swarm runs. A node below [api.ReleaseLevel] does not support releases, so for
+// such a node this process handles the page's plan and deploy requests itself.
 
 // maxPageRequest limits the body of a request of the dashboard. The node's own limit is lower.
 const maxPageRequest = 64 << 20
 
-// ForOlderNodes wraps the handler that forwards the dashboard's requests to a node. If that node does not know
-// releases, this process carries a deployment out, as it does for "stack deploy".
+// ForOlderNodes wraps the handler that forwards the dashboard's requests to a node. If that node does not support
+// releases, this process runs the deploy, as it does for "stack deploy".
 func ForOlderNodes(docker command.Cli, node http.Handler) http.Handler {
 	mux := http.NewServeMux()
 	mux.Handle("/", node)
@@ -43,7 +42,7 @@ func ForOlderNodes(docker command.Cli, node http.Handler) http.Handler {
 				// Closing the page must not stop a deployment halfway.
 				reply, err = f(context.WithoutCancel(r.Context()), s, r.PathValue("name"), req)
 			}
-			answer(w, reply, err)
+			writeReply(w, reply, err)
 		})
 	}
 	serve("plan", func(ctx context.Context, s target, name string, req api.StackRequest) (any, error) {
@@ -55,8 +54,8 @@ func ForOlderNodes(docker command.Cli, node http.Handler) http.Handler {
 	return mux
 }
 
-// answer writes reply as JSON, or err in the form of the API's errors.
-func answer(w http.ResponseWriter, reply any, err error) {
+// writeReply writes reply as JSON, or err in the form of the API's errors.
+func writeReply(w http.ResponseWriter, reply any, err error) {
 	status := http.StatusOK
 	if err != nil {
 		status, reply = http.StatusBadRequest, common.ErrorResponse{Message: err.Error()}
@@ -110,7 +109,7 @@ func (s target) deployPreview(ctx context.Context, stack string, req api.StackRe
 	}
 	reply.Run = nil // it contains registry logins, which must not reach the page
 	reply.Warnings = append(reply.Warnings, reply.Notes...)
-	if err := keep(ctx, s.docker, stack, api.StackFile{Compose: req.Compose, Variables: req.Variables}, nil); err != nil {
+	if err := storeFile(ctx, s.docker, stack, api.StackFile{Compose: req.Compose, Variables: req.Variables}, nil); err != nil {
 		reply.Warnings = append(reply.Warnings, "the Compose file is not stored with the stack: "+err.Error())
 	}
 	return reply, nil

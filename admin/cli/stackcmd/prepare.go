@@ -117,7 +117,7 @@ func (s target) prepare(ctx context.Context, o compose.Options, lookup imageLook
 	if known == nil {
 		return p, nil
 	}
-	p.Warnings = append(p.Warnings, p.consequences(known.Services)...)
+	p.Warnings = append(p.Warnings, p.hostAccessWarnings(known.Services)...)
 	if o.Activate != "" { // a command that runs once changes no service
 		return p, nil
 	}

@@ -14,7 +14,7 @@ import (
 	"skep/store/object"
 )
 
-// A release, the ordered change of a stack's services, is normally carried out by the swarm's leader. With Docker,
+// A release, the ordered change of a stack's services, is normally run by the swarm's leader. With Docker,
 // or a swarm that does not store the release, the client runs the same [release.Runner] itself. This file gives the
 // runner its two operations, through the Engine API: reading the stack, and sending one step.
 

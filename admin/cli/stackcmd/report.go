@@ -24,15 +24,15 @@ import (
 const lastLines = "15"
 
 // report prints the result of a release, and returns an error unless it has succeeded. After a success that is where
-// the new services answer. Otherwise it is a table of all services, and the end of the log of each failing task.
+// the new services can be reached. Otherwise it is a table of all services, and the end of the log of each failing task.
 func (f *follower) report(ctx context.Context, r api.Release) error {
 	if r.Outcome == object.Succeeded {
 		f.printAddresses(ctx, r)
 		for line := range strings.Lines(r.Error) {
 			f.warn("unchanged " + line)
 		}
-		if r.Origin != 0 && len(r.Withheld) > 0 { // the code that the user wants to be rid of still runs
-			return fmt.Errorf("the services of stack %s are rolled back%s", f.stack, withheld(r))
+		if r.Origin != 0 && len(r.Withheld) > 0 { // the rollback could not restore the files, so the newer code still runs
+			return fmt.Errorf("the services of stack %s are rolled back%s", f.stack, withheldClause(r))
 		}
 		return nil
 	}
@@ -74,13 +74,14 @@ func (f *follower) services(ctx context.Context) release.State {
 	return release.State{Services: services.Items}
 }
 
-// printAddresses says where the services that a release has created answer.
+// printAddresses says where the services that a release has created can be reached.
 func (f *follower) printAddresses(ctx context.Context, r api.Release) {
 	created := slices.DeleteFunc(slices.Clone(r.Services), func(s api.ReleaseService) bool { return s.Action != object.StepCreate })
 	if f.quiet || len(created) == 0 {
 		return
 	}
-	now, from := f.services(ctx), f.vantage(ctx)
+	now := f.services(ctx)
+	from := f.viewOfSwarm(ctx)
 	for _, s := range created {
 		live := now.Service(s.Name)
 		if live == nil {

@@ -40,7 +40,7 @@ func rollbackCommand(docker command.Cli) *cobra.Command {
 				listChoices(cmd.Context(), docker, f.stack)
 				return orNoReleases(err)
 			}
-			fmt.Fprintln(docker.Out(), goingBack(f.stack, reply.To))
+			fmt.Fprintln(docker.Out(), rollbackNotice(f.stack, reply.To))
 			return f.follow(cmd.Context(), reply)
 		},
 	}
@@ -63,7 +63,7 @@ func listChoices(ctx context.Context, docker command.Cli, stack string) {
 	}
 }
 
-func goingBack(stack string, number uint64) string {
+func rollbackNotice(stack string, number uint64) string {
 	return fmt.Sprintf("Rolling %s back to release %d. The data in its volumes stays as it is, and no job runs again.", stack, number)
 }
 

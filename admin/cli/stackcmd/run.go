@@ -52,7 +52,9 @@ func runCommand(docker command.Cli) *cobra.Command {
 			if !remove {
 				return errors.New("--rm=false is not supported: the swarm always removes the container")
 			}
-			req.Command, req.Env, req.NoInit = args[2:], withValues(env), !withInit
+			req.Command = args[2:]
+			req.Env = withValues(env)
+			req.NoInit = !withInit
 			if len(req.Command) > 0 && req.Command[0] == "--" {
 				req.Command = req.Command[1:]
 			}

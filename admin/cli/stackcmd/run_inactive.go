@@ -18,8 +18,8 @@ import (
 	"skep/admin/release"
 )
 
-// inactiveService lets skep stack run use a service of an inactive profile, which only the Compose file has. It
-// creates what the swarm lacks for that service, and changes nothing that the running ones use.
+// inactiveService lets "skep stack run" use a service of an inactive profile, which exists only in the Compose file. It
+// creates the objects that this service needs, and changes nothing that the running services use.
 type inactiveService struct {
 	in    input
 	login bool
@@ -31,9 +31,11 @@ func (i *inactiveService) addFlags(cmd *cobra.Command) {
 	cmd.Flags().BoolVar(&i.login, "with-registry-auth", false, "Send registry authentication details for a service that is not deployed")
 }
 
-// complete adds the task of a service to a request. It returns notFound if the files here lack the service too.
+// complete reads a service from the local Compose files, and adds its task spec to a request. It returns notFound if
+// the files do not have the service either.
 func (i *inactiveService) complete(cmd *cobra.Command, docker command.Cli, stack, service string, req *api.RunRequest, notFound error) error {
-	ctx, name := cmd.Context(), compose.ServiceName(stack, service)
+	ctx := cmd.Context()
+	name := compose.ServiceName(stack, service)
 	o, err := i.in.options(cmd, docker.In(), stack)
 	if errors.Is(err, errNoFile) {
 		return notFound

@@ -24,8 +24,8 @@ import (
 // the one that the swarm uses now, and each node reports its own highest. The swarm raises its level when a feature
 // needs that and the nodes support it.
 
-// labelsLevel is the format level from which nodes obey the labels into which package compose translates the keys
-// that a stack file lacks.
+// labelsLevel is the format level from which nodes support Skep's labels for Compose keys that a stack file cannot
+// express. Package compose sets those labels.
 const labelsLevel = 3
 
 // target is the server that a command talks to.
@@ -37,7 +37,7 @@ type target struct {
 	allowEmpty bool
 }
 
-// askServer asks the server for its format levels. Docker lacks the route, which is not an error.
+// askServer asks the server for its format levels. Docker does not have the route, which is not an error.
 func askServer(ctx context.Context, docker command.Cli) (target, error) {
 	s := target{docker: docker}
 	if err := apiclient.Get(ctx, docker.Client(), "/skep/format", &s.levels); !errors.Is(err, apiclient.ErrNoRoute) {
@@ -60,8 +60,9 @@ func (s target) ignoresLabels() bool {
 // runsAsCompose reports whether the server can give services the behaviour that they have under Compose.
 func (s target) runsAsCompose() bool { return s.levels.Highest >= api.ComposeLevel }
 
-// takesWholeRelease reports whether the server takes a release's networks, secrets and configs in the same request.
-func (s target) takesWholeRelease() bool { return s.levels.Highest >= api.DecisionsLevel }
+// acceptsWholeRelease reports whether the server accepts a release's networks, secrets and configs in the same request
+// as its services.
+func (s target) acceptsWholeRelease() bool { return s.levels.Highest >= api.DecisionsLevel }
 
 // checkAtomic refuses --atomic for a swarm that cannot store the release to go back to.
 func (s target) checkAtomic(atomic bool) error {

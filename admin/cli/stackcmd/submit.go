@@ -23,14 +23,15 @@ import (
 // A deployment changes a stack's services as one release: a list of steps that create, update, keep or remove a
 // service. A current manager plans and stores the release itself. For Docker and older versions of Skep, the client
 // has to do the manager's part: look up the IDs of secrets and configs, pin the images to digests, and plan. The
-// reply then has the release in Run, for the client to carry out.
+// reply then has the release in Run, for the client to run.
 
 // maxLookups limits how many images are looked up at once.
 const maxLookups = 16
 
-// submit has the server plan a release, or plans it here if the server cannot. checked is the plan for the objects.
+// submit asks the server to plan and store a release, or plans it locally if the server cannot. checked is the result
+// of the dry run, which says which secrets and configs need no upload.
 func (s target) submit(ctx context.Context, stack string, req api.ReleaseRequest, objects api.StackObjects, checked []api.StackStep) (reply api.ReleaseReply, err error) {
-	if s.takesWholeRelease() {
+	if s.acceptsWholeRelease() {
 		whole := req
 		whole.Networks, whole.Secrets, whole.Configs = objects.Networks, objects.Secrets, objects.Configs
 		err = apiclient.Post(ctx, s.docker.Client(), route(stack, "releases"), whole, &reply)

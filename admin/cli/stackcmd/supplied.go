@@ -22,28 +22,30 @@ import (
 	"skep/store/object"
 )
 
-// A colleague's checkout or that of CI may lack the .env or the override file of the last deploy. The database would
-// then restart with an empty password, or a folder's backups would stop. This file refuses such a deploy.
+// A colleague's checkout, or that of a CI job, may be missing the .env or the override file that the last deploy used.
+// The database would then restart with an empty password, or a volume's backups would stop. This file rejects such a
+// deploy.
 
-// checkSupplied returns an error if the checkout lacks a file that an earlier deploy read, and the stack would lose
-// something by that. With --allow-empty it only warns. It also adds to p.Supplied what the next deploy has to know.
+// checkSupplied returns an error if the checkout is missing a file that an earlier deploy read, and the stack would
+// lose settings as a result. With --allow-empty it only warns. It also updates p.Supplied for the next deploy.
 func (p *prepared) checkSupplied(ctx context.Context, running map[string]swarm.ServiceSpec) error {
-	gap := gapOf(p.Project, running)
-	if len(running) == 0 || len(gap.emptied)+len(gap.dropped)+len(gap.volumes)+len(p.Used) == 0 {
+	removed := removedSettingsOf(p.Project, running)
+	removesNothing := len(removed.emptied) == 0 && len(removed.dropped) == 0 && len(removed.volumes) == 0
+	if len(running) == 0 || removesNothing && len(p.Used) == 0 {
 		return nil
 	}
 	var last api.StackFile
 	if err := apiclient.Get(ctx, p.server.docker.Client(), route(p.Name, "file"), &last); err != nil && !errors.Is(err, apiclient.ErrNoRoute) {
 		return fmt.Errorf("ask which files the last deploy read: %w", err)
 	}
-	_, supplied := object.SplitSupplied(last.Missing) // an earlier server leaves them there
+	_, supplied := object.SplitSupplied(last.Missing) // an older server returns them in Missing
 	maps.Copy(supplied, last.Supplied)
 	isMissing := func(file string) bool {
 		_, err := os.Stat(filepath.Join(p.checkout.Dir, filepath.FromSlash(file)))
 		return errors.Is(err, fs.ErrNotExist)
 	}
 	inheritSupplied(&p.Project, supplied, isMissing)
-	losses := gap.losses(supplied, p.OptionalEnvFiles, isMissing)
+	losses := removed.losses(supplied, p.OptionalEnvFiles, isMissing)
 	if len(losses) > 0 && !p.server.allowEmpty {
 		return fmt.Errorf("nothing is deployed, because %s. Copy the file into this checkout, provide its settings in another way, or add --allow-empty",
 			apiclient.Printable(strings.Join(losses, "; ")))
@@ -63,8 +65,8 @@ func inheritSupplied(p *compose.Project, supplied map[string][]string, isMissing
 	}
 }
 
-// gap is what a deploy would take from a stack, whether or not the user means that.
-type gap struct {
+// removedSettings are the settings that a deploy would remove from a stack, intentionally or not.
+type removedSettings struct {
 	// emptied are the variables that the files use and that are not set. dropped are those that a service has now, and
 	// would no longer have.
 	emptied, dropped []string
@@ -72,8 +74,8 @@ type gap struct {
 	volumes []string
 }
 
-func gapOf(p compose.Project, running map[string]swarm.ServiceSpec) gap {
-	g := gap{emptied: p.Emptied}
+func removedSettingsOf(p compose.Project, running map[string]swarm.ServiceSpec) removedSettings {
+	g := removedSettings{emptied: p.Emptied}
 	for _, s := range p.Config.Services {
 		now := running[p.Name+"_"+s.Name].TaskTemplate.ContainerSpec
 		if now == nil {
@@ -101,9 +103,9 @@ func hasBackup(m mount.Mount) bool {
 	return m.VolumeOptions != nil && m.VolumeOptions.DriverConfig != nil && m.VolumeOptions.DriverConfig.Options["backup"] != ""
 }
 
-// losses returns a sentence for each file that is missing, and that has supplied a part of the gap. optional is
+// losses returns a message for each missing file that had supplied some of the removed settings. optional is
 // [compose.Project.OptionalEnvFiles].
-func (g gap) losses(supplied map[string][]string, optional []string, isMissing func(file string) bool) (losses []string) {
+func (g removedSettings) losses(supplied map[string][]string, optional []string, isMissing func(file string) bool) (losses []string) {
 	for _, file := range slices.Sorted(maps.Keys(supplied)) {
 		// .env only fills in what the Compose file asks for, so a variable that a service drops was removed on purpose.
 		setsEnvironment := slices.Contains(optional, file) || slices.Contains([]string{".yaml", ".yml", ".json"}, filepath.Ext(file))

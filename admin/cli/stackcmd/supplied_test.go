@@ -71,7 +71,7 @@ func TestRule5_AMissingFileOfTheLastDeployIsALoss(t *testing.T) {
 			tt.next = tt.first
 		}
 		_, next := load(tt.next, nil, tt.shell)
-		g := gapOf(next, map[string]swarm.ServiceSpec{"s_db": objects.Services[0]})
+		g := removedSettingsOf(next, map[string]swarm.ServiceSpec{"s_db": objects.Services[0]})
 		got := strings.Join(g.losses(supplied, next.OptionalEnvFiles, func(string) bool { return true }), "; ")
 		if !strings.Contains(got, tt.want) || tt.want == "" && got != "" {
 			t.Errorf("%s: got %q, want %q", name, got, tt.want)
