@@ -1,6 +1,6 @@
-// Skep is a container cluster in one binary: it runs as the node, inside its
-// containers' first moments, and as the command line. On macOS and Windows it is
-// only the command line.
+// Skep is a container cluster, compatible with Docker Swarm, in a single binary. The same binary is the command line,
+// the node (the daemon), the init process of Skep's OS image, and the helper processes that start containers. On
+// macOS and Windows it is only the command line.
 package main
 
 import (
@@ -12,7 +12,8 @@ import (
 	"skep/appliance/program"
 )
 
-// skep node add installs these with the binary.
+// The systemd unit and the default node file (the node's configuration), which "skep node add" installs on a server
+// together with the binary.
 var (
 	//go:embed packaging/host/skep.service
 	unit string
@@ -21,6 +22,7 @@ var (
 )
 
 func main() {
+	// The node and the kernel also start this binary for internal jobs. Those bypass the command line.
 	if code, taken := program.Main(context.Background()); taken {
 		os.Exit(code)
 	}

@@ -19,7 +19,8 @@ import (
 	"skep/net/modules"
 )
 
-// configurer checks a node file, and applies it to the running node.
+// configurer validates a node file (the node's configuration) and applies it to the running node. Package nodefile
+// decides when to call it, and rolls back changes that fail.
 type configurer struct {
 	machine   *machine
 	member    *member
@@ -47,10 +48,16 @@ func (cf *configurer) Check(ctx context.Context, from, to *config.Config) error 
 		m.Addresses = func(s config.Swarm) error { return cf.member.membership.CheckFile(ctx, s) }
 	}
 	_, limitsErr := apply.ContainerDefaults(to)
-	return errors.Join(checkCaller(admin.Caller(ctx), to), limitsErr, apply.CheckFiles(to), apply.CheckLaterFiles(from, to, cf.Fresh), m.Check(ctx, from, to))
+	return errors.Join(
+		checkCaller(admin.Caller(ctx), to),
+		limitsErr,
+		apply.CheckFiles(to),
+		apply.CheckLaterFiles(from, to, cf.Fresh),
+		m.Check(ctx, from, to),
+	)
 }
 
-// checkCaller refuses a change that its author could not confirm.
+// checkCaller rejects a change that would lock its author out, who then could not confirm it.
 func checkCaller(caller admin.Principal, to *config.Config) error {
 	if caller.Transport == "swarm" && to.Admin.LocalExecOnly {
 		return errors.New("admin.local_exec_only cannot be set through a manager, because managers could then no longer reach this node's node file; connect to the node directly to set it")
@@ -80,16 +87,23 @@ func (cf *configurer) Fresh() bool { return cf.member.unlocked.Load() && cf.memb
 // Flawed implements [nodefile.Node].
 func (cf *configurer) Flawed() error { return cf.machine.flaws.Err() }
 
-// Configure implements [nodefile.Node]. What fails is a flaw until a later call works.
+// Configure implements [nodefile.Node]. It applies as much of c as it can. Settings that fail are recorded as
+// "flaws", which "skep status" shows until a later call succeeds.
 func (cf *configurer) Configure(ctx context.Context, c *config.Config) error {
 	cf.configuring.Lock()
 	defer cf.configuring.Unlock()
 	cf.level.Set(levelOf(c).Level())
 	cf.machine.host.SetLabels(c.Swarm.Labels)
 	cf.admission.access.SetFile(ctx, c.Admin)
-	failed := []error{cf.front.SetCertificates(ctx, c.Admin, cf.machine.hosts(), cf.machine.ownCertificate), hostos.Configure(ctx, c), modules.Load(c.Modules...)}
+	failed := []error{
+		cf.front.SetCertificates(ctx, c.Admin, cf.machine.hosts(), cf.machine.ownCertificate),
+		hostos.Configure(ctx, c),
+		modules.Load(c.Modules...),
+	}
 	sysctlsErr := cf.setSysctls(c.Sysctls)
-	if cf.member.unlocked.Load() { // before that the kernel may lack the modules that have the settings
+	// The remaining parts exist only on an unlocked node. Errors of sysctls also count only then, because the
+	// kernel modules that provide them may not be loaded before.
+	if cf.member.unlocked.Load() {
 		hosts, registriesErr := apply.RegistryHosts(c.Registries)
 		policy, keysErr := apply.TrustPolicy(c.Images.Trust)
 		cf.images.transfers.Configure(hosts, policy)
@@ -110,9 +124,12 @@ func (cf *configurer) setSysctls(wanted map[string]string) error {
 	return apply.SetSysctls(wanted, file)
 }
 
-// configureProcess applies the keys that only a new process takes.
+// configureProcess applies the settings that can be set only once, when the process starts: the outgoing proxy and
+// additional CAs. It also reports settings that have no effect outside the OS image.
 func (cf *configurer) configureProcess(ctx context.Context) {
-	cf.machine.flaws.Note(ctx, "process", errors.Join(apply.SetProxy(cf.machine.cfg.Proxy), apply.Trust(cf.machine.cfg.Authorities, cf.machine.dir.Join("run", "authorities"))))
+	proxyErr := apply.SetProxy(cf.machine.cfg.Proxy)
+	trustErr := apply.Trust(cf.machine.cfg.Authorities, cf.machine.dir.Join("run", "authorities"))
+	cf.machine.flaws.Note(ctx, "process", errors.Join(proxyErr, trustErr))
 	if upgrade.OnImage() {
 		return
 	}

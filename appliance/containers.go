@@ -156,7 +156,7 @@ func (w *workloads) openContainers(ctx context.Context) (err error) {
 		},
 		Logger: w.logger.With("part", "tasks"),
 	}
-	w.machine.host.OnNewDevices(w.member.describeAgain)
+	w.machine.host.OnNewDevices(w.member.refreshDescription)
 	var paths status.HostPaths
 	w.volumeHost = volumehost.New(volumehost.Config{
 		Stat: func(ctx context.Context, source string) volumerpc.PathKind {

@@ -1,38 +1,44 @@
-// Package appliance makes a node out of the parts of the other packages and
-// runs it. [Boot] opens them in order and runs them as one group, whose first failure
-// ends all; the list is in node.go. DESIGN.md has the map of the packages below it.
+// Package appliance assembles a node, Skep's counterpart of dockerd, from the other packages, and runs it. DESIGN.md
+// has a map of the packages below this one.
 //
-// The part in netstack*.go opens and closes the network parts of a node, and connects them to its data
-// plane.
+// # Startup
 //
-// The part in httpproxy*.go connects a node's HTTP proxy to the node: to its cgroups, its API and its
-// problems.
+// [Boot] is the entry point (start.go). It reads the node file, which is the node's configuration, opens the node's
+// components ("parts") in order, and runs them as one group: the first part that fails stops all the others. node.go
+// lists the parts.
 //
-// The part in front*.go has the listeners of a node's admin API. They stay open while the handler
-// behind them changes, as it does when a locked node is unlocked.
+// Most of the node's files are encrypted with keys from its keystore. In a swarm with autolock, a manager's keystore
+// opens only with the unlock key. Until it has that key the node is locked, and runs only the few parts that need no
+// keys (locked.go).
 //
-// The file monitor.go answers the requests by which a node is monitored: /metrics and /skep/health.
+// # Other files
 //
-// The file remount.go mounts the API's sockets again in the containers that had those of an earlier
-// process of the node.
+// netstack*.go opens and closes the node's network components, and connects them to its data plane.
 //
-// The file priority.go gives the node's process more processor time than its containers.
+// httpproxy*.go connects the HTTP proxy to the node's cgroups, its API and its problem reports.
 //
-// The file restart.go replaces the node's process by a new one with the same ID, so that a restart
-// needs no service manager and is no event for one.
+// front*.go has the listeners of the admin API. They stay open while the handler behind them is replaced, as happens
+// when a locked node is unlocked.
 //
-// The file resetnode.go removes from a machine what a stopped node has left there, in the order in
-// which the parts depend on each other.
+// monitor.go serves /metrics and /skep/health.
 //
-// The part in standalone*.go asks the managers to attach this node's standalone containers to the
-// swarm's networks, and releases the attachments.
+// remount.go remounts the API's sockets in containers that still have the sockets of the node's previous process.
 //
-// The node chooses the ID of every attachment that it requests. So it can compare the
-// leader's list of this node's attachments with those in use, and release the others, at
-// once or when a manager answers again. The end of a container never waits for that.
+// priority.go gives the node's process a higher CPU priority than its containers.
 //
-// It releases unused attachments at its start and every five minutes, by ID and never by
-// container: a late message could otherwise hit the attachment of the container's next
-// start. A container whose restart policy wants it to run waits for managers without
-// limit.
+// restart.go restarts the node with exec(2). The PID stays the same, so a restart works without a service manager,
+// and systemd does not count it as a failure.
+//
+// resetnode.go removes everything that a stopped node has left on the machine, in dependency order.
+//
+// standalone*.go asks the managers to attach this node's standalone containers to swarm networks, and releases those
+// attachments.
+//
+// The node chooses the ID of every attachment that it requests. It can therefore compare the leader's list of its
+// attachments with those in use and release the rest, either at once or when a manager is reachable again. Stopping a
+// container never waits for that.
+//
+// Unused attachments are released at startup and every five minutes. They are released by ID and never by container,
+// because a delayed message could otherwise release the attachment of the container's next start. A container that
+// its restart policy says should run waits for the managers indefinitely.
 package appliance

@@ -24,11 +24,16 @@ import (
 	"skep/store/errkind"
 )
 
-// runLocked serves the locked API until the node is unlocked, then opens and runs the
-// other parts. The listeners stay open, and containers run all the time. why is the
-// keystore's error.
+// A node can be locked in two ways. With autolock, its keystore needs the swarm's unlock key (runLocked). On the OS
+// image, the whole data partition may be encrypted and need its own key (runWithLockedDisk). In both cases the node
+// serves a small API through which an operator enters the key.
+
+// runLocked serves the API of a locked node until it is unlocked, and then opens and runs the remaining parts. The
+// listeners stay open and existing containers keep running throughout. why is the error from opening the keystore.
 func (n *node) runLocked(ctx context.Context, why error) error {
-	l := keystore.NewLock(n.machine.dir.Path(), n.machine.abandon, func() <-chan struct{} { return n.member.membership.Settled() }, n.logger.With("part", "lock"))
+	// The membership does not exist until the node is unlocked, so it has to be looked up late.
+	settled := func() <-chan struct{} { return n.member.membership.Settled() }
+	l := keystore.NewLock(n.machine.dir.Path(), n.machine.leaveWithoutKey, settled, n.logger.With("part", "lock"))
 	hint := keystore.Hint(why)
 	if err := n.openLockedAPI(ctx, l, hint); err != nil {
 		return fmt.Errorf("admin API: %w", err)
@@ -47,12 +52,12 @@ func (n *node) runLocked(ctx context.Context, why error) error {
 			return err
 		}
 		l.Booted()
-		return n.runWithMachine(ctx, n.parts())
+		return n.runUntilShutdown(ctx, n.parts())
 	}}))
 }
 
-// openLockedAPI serves the API of a locked node. It has an audit log of its own, because
-// the keys of the other one are in the keystore.
+// openLockedAPI starts the API of a locked node. It writes to a separate audit log, because the keys of the normal
+// one are in the locked keystore.
 func (n *node) openLockedAPI(ctx context.Context, l *keystore.Lock, hint string) (err error) {
 	logger := n.logger.With("part", "lock")
 	observed := monitor{Version: Version, Hostname: n.machine.host.Name(), Disks: n.machine.disks.List, Recorder: n.recorder}
@@ -79,10 +84,11 @@ func (n *node) openLockedAPI(ctx context.Context, l *keystore.Lock, hint string)
 	return n.front.Listen(ctx)
 }
 
-// abandon takes a locked node out of its swarm without the key. It removes what only the
-// lost keys open: the swarm's state, the audit log, and the containers' configurations.
-// The engine then removes these containers, which include standalone ones.
-func (m *machine) abandon() (*identity.Keystore, error) {
+// leaveWithoutKey takes a locked node out of its swarm when the unlock key is lost. It deletes the files that cannot
+// be decrypted without that key, and so are useless: the swarm's state, the audit log and the containers'
+// configurations. The engine later removes those containers, including standalone ones. It returns a new, empty
+// keystore.
+func (m *machine) leaveWithoutKey() (*identity.Keystore, error) {
 	m.logger.Warn("leaving the locked swarm without the unlock key")
 	if err := record.Discard(m.dir.Join("containers")); err != nil {
 		return nil, err
@@ -95,9 +101,10 @@ func (m *machine) abandon() (*identity.Keystore, error) {
 	return identity.Abandon(m.dir.Path())
 }
 
-// runWithoutData runs a node whose data partition waits for its key. Its data directory is in memory,
-// and it serves only the routes about the machine. The first process ends it when it has the key.
-func (n *node) runWithoutData(ctx context.Context) (err error) {
+// runWithLockedDisk runs a node of the OS image whose encrypted data partition is waiting for its key. The data
+// directory is in memory, and the API serves only the routes about the machine. Once the init process has the key, it
+// stops this node and starts a new one on the real partition.
+func (n *node) runWithLockedDisk(ctx context.Context) (err error) {
 	refusal := errkind.Errorf(errdefs.ErrUnavailable, "the data partition of this machine is locked: unlock it with 'skep os unlock'")
 	if n.audits.locked, err = n.audits.open("audit-locked", n.machine.preUnlock.Keyring()); err != nil {
 		return err
@@ -127,10 +134,10 @@ func (n *node) runWithoutData(ctx context.Context) (err error) {
 	return run(ctx, n.lockedParts())
 }
 
-// prepareRestart takes the node's last error, and returns [nodefile.ErrRestart] if the process is to
-// start again.
+// prepareRestart is called with the error that stopped the node. It returns [nodefile.ErrRestart] if the process
+// should start again, for example to retry with the previous node file. Otherwise it returns err.
 func (n *node) prepareRestart(err error) error {
-	if n.machine.dir == nil { // another node may have the directory
+	if n.machine.dir == nil { // the directory is not ours: another node may be using it
 		return err
 	}
 	return n.machine.file.Failed(err)

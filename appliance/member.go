@@ -15,26 +15,28 @@ import (
 	"skep/store/volumes"
 )
 
-// member has the node's keys and its membership of a swarm, which a locked node lacks.
+// member holds the node's keystore and its swarm membership. Its pointers are nil while the node is locked.
 type member struct {
 	keys       *identity.Keystore
 	membership *membership.Membership
-	unlockKey  *keystore.Keeper
-	// unlocked is set once all parts that need the keystore are open. Until then, requests must not use those.
+	unlockKey  *keystore.KeySaver
+	// unlocked is set once all parts that need the keystore are open. Request handlers must check it before they use
+	// those parts.
 	unlocked atomic.Bool
 }
 
 func (mb *member) inSwarm() bool { return mb.keys.State().ClusterID != "" }
 
-// describeAgain sends the managers the node's description, if it has changed.
-func (mb *member) describeAgain() {
+// refreshDescription sends the node's description to the managers, if it has changed.
+func (mb *member) refreshDescription() {
 	if mb.unlocked.Load() {
 		mb.membership.Refresh()
 	}
 }
 
-// unlessRehearsal wraps a manager's loop so that it does nothing in a rehearsal. That is a swarm which was restored
-// from a backup for practice: it has the real swarm's secrets, so it must not act on the outside world.
+// unlessRehearsal wraps a manager's loop so that it does nothing in a restore test ("rehearsal"), that is, in a swarm
+// that was restored from a backup only for practice. Such a swarm has the real swarm's secrets, so it must not affect
+// the outside world.
 func (mb *member) unlessRehearsal(run func(context.Context, store.Proposer) error) func(context.Context, store.Proposer) error {
 	return func(ctx context.Context, p store.Proposer) error {
 		if !mb.membership.Rehearsal() {
@@ -45,7 +47,7 @@ func (mb *member) unlessRehearsal(run func(context.Context, store.Proposer) erro
 	}
 }
 
-// volumeClient returns the client for requests about the volumes on any node. In a rehearsal it only reads from
+// volumeClient returns the client for requests about the volumes on any node. In a restore test it does not write to
 // backup targets.
 func (mb *member) volumeClient() *volumerpc.Client {
 	c := volumerpc.NewClient(mb.membership.Connect)
@@ -53,18 +55,18 @@ func (mb *member) volumeClient() *volumerpc.Client {
 	return c
 }
 
-// volumeBackups lists the backups of a volume as another node, or this one, sees them.
+// volumeBackups asks the node with the given ID, which may be this one, to list the backups of a volume.
 func (mb *member) volumeBackups(ctx context.Context, id string, target []byte, volume string, isNew bool) ([]object.Backup, error) {
 	return mb.volumeClient().Backups(ctx, id, volumerpc.Repository{Target: target, Volume: volume, New: isNew})
 }
 
-// volumePieces lists every directory with data of a volume on the node with the given ID, which may be this one.
-// "skep volume ls --all" shows these pieces: the data in use, copies, and data that was kept after a failure.
+// volumePieces lists the volume data directories ("pieces") on the node with the given ID, which may be this one.
+// "skep volume ls --all" shows them: the data in use, copies, and data that was kept after a failure.
 func (mb *member) volumePieces(ctx context.Context, id string, m volumeapi.Measured) ([]volumes.Piece, error) {
 	return volumerpc.NewClient(mb.membership.Connect).Pieces(ctx, id, volumerpc.Measure(m))
 }
 
-// discardPiece has a node delete the piece with the given key, for "skep volume discard".
+// discardPiece asks a node to delete the data directory with the given key, for "skep volume discard".
 func (mb *member) discardPiece(ctx context.Context, id, key string) error {
 	return volumerpc.NewClient(mb.membership.Connect).Discard(ctx, id, key)
 }

@@ -26,36 +26,38 @@ import (
 	"skep/pki/seal"
 )
 
-// node opens its parts in order, connects them to the API and to the swarm, and runs them.
+// node is a running Skep daemon. It opens its components ("parts") in order, connects them to the API and to the
+// swarm, and runs them.
 type node struct {
 	logger   *slog.Logger
 	journal  *eventlog.Journal
 	recorder *exporter.Recorder
 
-	machine    *machine
-	member     *member
-	front      *front
-	admission  *admission
+	machine    *machine   // the data directory, the node file and the host
+	member     *member    // the keystore and the swarm membership
+	front      *front     // the listeners of the admin API
+	admission  *admission // which users may call the API
 	audits     *auditLogs
 	network    *netStack
 	images     *imageParts
-	workloads  *workloads
-	diagnosis  *diagnosis
-	configurer *configurer
-	history    *history
+	workloads  *workloads  // containers, tasks, volumes and builds
+	diagnosis  *diagnosis  // finds the problems that "skep status" shows
+	configurer *configurer // applies changes of the node file
+	history    *history    // past resource usage and events
 
 	api *engine.API
 	// peers serves the part of the API that managers may use.
 	peers http.Handler
 	pool  *pool.Pool
 
-	// handed is the unlock key of the previous process, until the keystore has been tried with it.
-	handed seal.Secret
-	// fatal receives an error after which the process must end at once.
+	// inheritedKey is the unlock key that the node's previous process passed on, so that an automatic restart does
+	// not lock the node. It is cleared once it has been tried on the keystore.
+	inheritedKey seal.Secret
+	// fatal receives an error after which the process must exit at once, without closing its parts.
 	fatal chan error
 }
 
-// newNode returns a node of which no part is open yet.
+// newNode creates a node and wires its parts together. Nothing is opened yet.
 func newNode(cfg *config.Config, logs io.Writer) *node {
 	level := levelOf(cfg)
 	logger := newLogger(cfg, level, logs)
@@ -81,13 +83,13 @@ func newNode(cfg *config.Config, logs io.Writer) *node {
 	return n
 }
 
-// live runs the node until ctx ends. Its containers keep running after that. The error is
-// [nodefile.ErrRestart] if the process has to start again.
-func (n *node) live(ctx context.Context) error {
+// runAndClose runs the node until ctx is done or a part fails, and then closes it. Containers keep running
+// afterwards. It returns [nodefile.ErrRestart] if the process must be restarted.
+func (n *node) runAndClose(ctx context.Context) error {
 	ctx, cancel := n.machine.shutdown.Outlast(ctx)
 	defer cancel()
 	ended := make(chan error, 1)
-	go func() { // outlives Run only if the disk hangs; the process ends then
+	go func() { // outlives this call only after a fatal error, and then the process exits
 		err := n.boot(ctx)
 		if ctx.Err() == nil {
 			err = n.prepareRestart(err)
@@ -105,14 +107,17 @@ func (n *node) live(ctx context.Context) error {
 	}
 }
 
+// boot opens the node and runs it in one of three modes: with a locked data partition (only on the OS image), with a
+// locked keystore, or normally.
 func (n *node) boot(ctx context.Context) error {
 	err := n.openLocked(ctx)
+	// Apply the node file even if the keystore did not open, because a locked node needs its settings too.
 	if n.admission.access != nil {
 		n.configurer.configureProcess(ctx)
-		_ = n.configurer.Configure(ctx, n.machine.file.Config()) // a failure is a flaw
+		_ = n.configurer.Configure(ctx, n.machine.file.Config()) // Configure reports failures as problems
 	}
 	if err == nil && hostos.Findings().Locked {
-		return n.runWithoutData(ctx)
+		return n.runWithLockedDisk(ctx)
 	}
 	if errors.Is(err, identity.ErrLocked) {
 		return n.runLocked(ctx, err)
@@ -123,7 +128,7 @@ func (n *node) boot(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return n.runWithMachine(ctx, append(n.parts(), n.lockedParts()...))
+	return n.runUntilShutdown(ctx, append(n.parts(), n.lockedParts()...))
 }
 
 // step opens one part of a node.
@@ -132,8 +137,8 @@ type step struct {
 	do   func(context.Context) error
 }
 
-// openLocked opens the parts that a locked node has, too, and then the keystore. Its error
-// is [identity.ErrLocked] if the node is locked.
+// openLocked opens the parts that need no keys, which a locked node has too, and then tries the keystore. It returns
+// [identity.ErrLocked] if the keystore needs the unlock key.
 func (n *node) openLocked(ctx context.Context) error {
 	return n.open(ctx, []step{
 		{"data directory", n.machine.openDir},
@@ -187,18 +192,18 @@ func (n *node) open(ctx context.Context, steps []step) error {
 	return nil
 }
 
-// part is a part of the node that runs until ctx ends.
+// part is a component of the node that runs until ctx is done. Its name prefixes its errors.
 type part struct {
 	name string
 	run  func(context.Context) error
 }
 
-// lockedParts returns the parts that a locked node runs, too.
+// lockedParts returns the parts that always run, even while the node is locked.
 func (n *node) lockedParts() []part {
-	return []part{{"admin API", n.serve}, {"system", n.machine.followSystem}, {"node file", n.machine.file.Run}, {"disks", n.diagnosis.watchDisks}}
+	return []part{{"admin API", n.serve}, {"system", n.machine.runOSImageParts}, {"node file", n.machine.file.Run}, {"disks", n.diagnosis.watchDisks}}
 }
 
-// parts returns the other parts, which run once all is open.
+// parts returns the parts that run only once the node is unlocked and fully open.
 func (n *node) parts() []part {
 	return []part{
 		{"networks", n.network.Own.Run},
@@ -207,7 +212,7 @@ func (n *node) parts() []part {
 		{"packet filter", func(ctx context.Context) error { return n.network.Own.WatchFlushes(ctx, n.network.Plane.Flushed) }},
 		{"tunnel", n.network.Tunnel.Run},
 		{"floating addresses", n.network.Floating.Run},
-		{"reach", func(ctx context.Context) error { return n.network.Plane.WatchReach(ctx, n.member.describeAgain) }},
+		{"reach", func(ctx context.Context) error { return n.network.Plane.WatchReach(ctx, n.member.refreshDescription) }},
 		{"proxy", n.network.Proxy.Run},
 		{"suspects", n.network.Suspects.Run},
 		{"keeper", n.network.Keeper.Run},
@@ -246,13 +251,16 @@ func run(ctx context.Context, parts []part) error {
 	return g.Wait()
 }
 
+// openKeys opens the keystore, using the inherited unlock key if it is locked.
 func (n *node) openKeys(context.Context) (err error) {
 	if key := keystore.TakeOver(n.machine.dir.Join("run")); key != nil {
-		n.handed = key // from version 1.1 or earlier, whose binary was replaced while it ran
+		n.inheritedKey = key // left in a file by version 1.1 or older, when its binary was upgraded in place
 	}
-	n.member.keys, err = keystore.Open(n.machine.dir, n.machine.cfg, n.handed)
+	n.member.keys, err = keystore.Open(n.machine.dir, n.machine.cfg, n.inheritedKey)
+	// The key has either worked or is wrong. After any other error it may still be right, so it is kept for the next
+	// process.
 	if err == nil || errors.Is(err, identity.ErrLocked) {
-		n.handed = nil
+		n.inheritedKey = nil
 	}
 	if errors.Is(err, seal.ErrDamaged) {
 		return fmt.Errorf("%w: restore the file from a backup, or erase the node's data with 'skep reset'", err)
@@ -260,6 +268,7 @@ func (n *node) openKeys(context.Context) (err error) {
 	return err
 }
 
+// close closes the parts that are open. Startup may have failed at any step, so some may be nil.
 func (n *node) close() {
 	n.front.Close()
 	if n.workloads.volumeHost != nil {

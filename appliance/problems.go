@@ -129,7 +129,7 @@ func dockerMounts(e *containers.Engine) (all []problems.DockerMount) {
 // watchDisks watches the file systems with the node's data until ctx ends.
 func (d *diagnosis) watchDisks(ctx context.Context) error {
 	d.machine.disks.Logger = d.logger.With("part", "disks")
-	d.machine.disks.Changed = d.member.describeAgain
+	d.machine.disks.Changed = d.member.refreshDescription
 	d.machine.disks.IsLow = func(was bool) bool {
 		return d.member.unlocked.Load() && d.machine.room.IsLow(d.machine.dir.Join("images"), was)
 	}

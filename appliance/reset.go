@@ -24,7 +24,7 @@ func Reset(ctx context.Context, path string, logs io.Writer) error {
 	defer n.close()
 	err = n.openLocked(ctx)
 	if n.machine.host != nil && err != nil && !errors.Is(err, identity.ErrFormat) {
-		n.member.keys, err = n.machine.abandon() // nothing is left that needs the keys
+		n.member.keys, err = n.machine.leaveWithoutKey() // nothing is left that needs the keys
 	}
 	if err == nil {
 		err = n.openRuntime(ctx)

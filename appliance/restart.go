@@ -16,19 +16,19 @@ import (
 	"skep/pki/seal"
 )
 
-// restartInterval is the least time between two starts of a node that keeps failing, as in the systemd unit.
+// restartInterval is the minimum time between two starts of a node that keeps failing. It matches the systemd unit.
 const restartInterval = 2 * time.Second
 
-// unlockKey returns the key that the next process needs, or nil.
+// unlockKey returns the unlock key to pass to the next process, or nil if there is none.
 func (n *node) unlockKey() seal.Secret {
 	if n.member.keys == nil {
-		return n.handed
+		return n.inheritedKey
 	}
 	return n.member.keys.UnlockKey()
 }
 
-// exitToSupervisor returns the error with which a node on the OS image exits. The first process
-// then starts it again. key may be nil.
+// exitToSupervisor prepares a restart on the OS image, where the init process restarts the node. It leaves key, which
+// may be nil, in a file in memory, and returns the error to exit with.
 func exitToSupervisor(cause error, key seal.Secret) error {
 	if key != nil {
 		if err := keystore.HandOverInFile(initctl.Dir, key); err != nil {
@@ -36,16 +36,17 @@ func exitToSupervisor(cause error, key seal.Secret) error {
 		}
 	}
 	if errors.Is(cause, nodefile.ErrRestart) {
-		return restarting{}
+		return restartExit{}
 	}
 	return cause
 }
 
-// restartProcess runs this program again, with its arguments and the given environment. It returns only if
-// that fails. key may be nil.
+// restartProcess replaces this process with a new run of the binary, with the same arguments and the given
+// environment. It passes key, which may be nil, in a pipe. It returns only on failure.
 func restartProcess(env []string, key seal.Secret) error {
 	if key != nil {
-		// After a fatal error the node's parts still run. No child of theirs may inherit the pipe.
+		// After a fatal error the node's parts are still running. Block forks, so that no child of theirs inherits
+		// the pipe with the key.
 		syscall.ForkLock.RLock()
 		defer syscall.ForkLock.RUnlock()
 		variable, err := keystore.HandOverInPipe(key)
@@ -54,15 +55,17 @@ func restartProcess(env []string, key seal.Secret) error {
 		}
 		env = append(env, variable)
 	}
-	// By its path the process keeps its name. The file may have been removed.
+	// Try the binary's path first, so that the process keeps its name. If the file was removed, fall back to
+	// /proc/self/exe.
 	if path, err := os.Executable(); err == nil {
 		_ = syscall.Exec(path, os.Args, env)
 	}
 	return fmt.Errorf("restart the node: %w", syscall.Exec("/proc/self/exe", os.Args, env))
 }
 
-// adoptChildren waits in the background for the children that the process had before [restartProcess]: shims
-// and the keeper. They would otherwise stay as zombies. It has to come before any new child.
+// adoptChildren reaps, in the background, the children that this process had before [restartProcess]: container shims
+// and the keeper process. Nothing else waits for them, so they would become zombies. It must be called before any new
+// child is started, or it would reap that one too.
 func adoptChildren() {
 	lists, _ := filepath.Glob("/proc/self/task/*/children")
 	for _, list := range lists {

@@ -17,19 +17,22 @@ func (n *node) serve(ctx context.Context) error {
 	if _, err := daemon.SdNotify(true, daemon.SdNotifyReady); err != nil {
 		n.logger.WarnContext(ctx, "could not notify the service manager that the node is ready", "err", err)
 	}
+	// A node file counts as good, and becomes the fallback for a later bad one, once the node has served a request
+	// with it. A locked node has not applied the whole file yet, so its requests do not count.
 	answered := func() {
-		if n.member.unlocked.Load() { // only then has all of the file been used
+		if n.member.unlocked.Load() {
 			n.machine.file.Answered()
 		}
 	}
 	return n.front.Serve(ctx, answered)
 }
 
-// hosts returns the names by which clients may address the node over tcp: its host name,
-// and those of the node file.
+// hosts returns the names by which clients may address the node over TCP: its host name, and admin.hosts from the
+// node file.
 func (m *machine) hosts() []string { return append([]string{m.host.Name()}, m.cfg.Admin.Hosts...) }
 
-// ownCertificate returns a certificate that the node made and keeps, because clients pin it.
+// ownCertificate returns the self-signed certificate of the admin API, valid for all of the node's names and
+// addresses. The node stores and reuses it, because clients pin it.
 func (m *machine) ownCertificate() (tls.Certificate, error) {
 	hosts := append(m.hosts(), "localhost", "127.0.0.1")
 	links, err := m.links.list()
@@ -44,8 +47,8 @@ func (m *machine) ownCertificate() (tls.Certificate, error) {
 	return m.preUnlock.Server(hosts, time.Now())
 }
 
-// openPool makes both sides of the pool, and returns the node's API with the pool at its base
-// path.
+// openPool creates the pool, the API that presents the containers of all nodes as one Docker host. It adds the pool's
+// routes to the handler for managers, and returns api with the pool's routes for clients added.
 func (n *node) openPool(api http.Handler) (_ http.Handler, err error) {
 	n.pool, err = pool.New(pool.Config{
 		API: n.api, Audit: n.audits.main, Hosts: n.machine.hosts(),

@@ -20,8 +20,12 @@ import (
 	"skep/store/pace"
 )
 
-// Boot runs the node that the file at path describes, until ctx ends. It logs to logs. If the
-// file has problems and the node has never had a good one, they are returned unchanged.
+// Boot runs a node with the node file (its configuration) at path until ctx is done, and writes its log to logs. If
+// the file is invalid and there is no older one that worked, Boot returns the file's errors unchanged.
+//
+// Boot also handles restarts. With autolock, the unlock key may exist only in this process's memory, so a plain exit
+// would lock the node until an operator enters the key again. A node that restarts by itself therefore passes the key
+// on to its next process.
 func Boot(ctx context.Context, path string, logs io.Writer) error {
 	key := keystore.Inherit()
 	if upgrade.OnImage() {
@@ -32,20 +36,20 @@ func Boot(ctx context.Context, path string, logs io.Writer) error {
 	adoptChildren()
 	n, err := configureNode(ctx, path, logs)
 	if err == nil {
-		n.handed = key
-		err = n.live(ctx)
+		n.inheritedKey = key
+		err = n.runAndClose(ctx)
 		key = n.unlockKey()
 	}
 	planned := errors.Is(err, nodefile.ErrRestart)
 	switch {
 	case err == nil || ctx.Err() != nil:
-		return err // the user has stopped the node, which locks it
+		return err // the user stopped the node; the key is dropped on purpose, so the node is locked
 	case upgrade.OnImage():
 		return exitToSupervisor(err, key)
 	case !planned && key == nil:
-		return err // a service manager may start the node again
+		return err // there is no key to lose, so leave the restart to the service manager
 	case !planned:
-		// An exit would lose the key, so the node does the service manager's job.
+		// Exiting would lose the key, so the node restarts itself, with the pause that systemd would make.
 		logger := slog.New(slog.NewTextHandler(logs, nil))
 		if n != nil {
 			logger = n.logger
@@ -58,13 +62,14 @@ func Boot(ctx context.Context, path string, logs io.Writer) error {
 	return restartProcess(env, key)
 }
 
-// configureNode reads the node file, and returns a node of which no part is open yet.
+// configureNode reads the node file and creates the node. Nothing is opened yet.
 func configureNode(ctx context.Context, path string, logs io.Writer) (*node, error) {
 	store, run, err := locateNodeFile(path)
 	if err != nil {
 		return nil, err
 	}
 	start, err := nodefile.Choose(store, run, apply.CheckFiles)
+	// The OS image has no shell, so its node must start even with a bad file: the API is the way to fix it.
 	if err != nil && !upgrade.OnImage() {
 		return nil, err
 	}
@@ -78,13 +83,15 @@ func configureNode(ctx context.Context, path string, logs io.Writer) (*node, err
 	if err = hostos.Adapt(cfg); err != nil {
 		return nil, err
 	}
-	// This comes before the node reads its name and its addresses. [configurer.Configure] reports a failure.
+	// Set the host name and the network before the node reads them. [configurer.Configure] repeats this call later,
+	// and reports its error.
 	_ = hostos.Configure(ctx, cfg)
 	datadir.NoteStart(cfg.DataDir, path)
 	return n, nil
 }
 
-// locateNodeFile returns the store of a node file, and the directory for its trials.
+// locateNodeFile returns the store with the node file and its history, and the directory that holds a change while it
+// is on trial (applied, but not yet confirmed).
 func locateNodeFile(path string) (s *nodefile.Store, run string, err error) {
 	if upgrade.OnImage() {
 		return nodefile.OnImage(hostos.Findings().NodeFile), filepath.Join(initctl.Dir, "trial"), nil
@@ -93,6 +100,8 @@ func locateNodeFile(path string) (s *nodefile.Store, run string, err error) {
 		return nil, "", err
 	}
 	dir := datadir.NamedIn(path)
+	// The history is in the data directory, but a broken file may name the wrong one. In that case, prefer the
+	// directory that a node has already used with this file.
 	if _, err := config.Load(path); err != nil {
 		if started := datadir.StartedWith(path); len(started) > 0 {
 			dir = started[0]
@@ -101,11 +110,12 @@ func locateNodeFile(path string) (s *nodefile.Store, run string, err error) {
 	return &nodefile.Store{Path: path, Name: path, History: filepath.Join(dir, "node-file")}, filepath.Join(dir, "run", "trial"), nil
 }
 
-// restarting makes the first process of the OS image start the node again.
-type restarting struct{}
+// restartExit is the error with which the node exits to ask the OS image's init process for a planned restart. It has
+// an exit status and no message.
+type restartExit struct{}
 
-func (restarting) Error() string   { return "" }
-func (restarting) ExitStatus() int { return initctl.RestartStatus }
+func (restartExit) Error() string   { return "" }
+func (restartExit) ExitStatus() int { return initctl.RestartStatus }
 
 func levelOf(c *config.Config) *slog.LevelVar {
 	level := new(slog.LevelVar)
@@ -113,8 +123,8 @@ func levelOf(c *config.Config) *slog.LevelVar {
 	return level
 }
 
-// newLogger returns the node's logger. Lines in JSON are for collecting, so they name the
-// node, as the label instance of its metrics does.
+// newLogger returns the node's logger. JSON logs are usually collected from many nodes, so each line names the node
+// in "instance", like the label of its metrics.
 func newLogger(c *config.Config, level slog.Leveler, w io.Writer) *slog.Logger {
 	opts := &slog.HandlerOptions{Level: level}
 	if c.Log.Format == "json" {

@@ -24,6 +24,10 @@ import (
 	"skep/store/object"
 )
 
+// This file connects the node to its swarm. Package membership creates or joins the swarm and runs the worker and
+// manager roles. It knows nothing of containers, images or networks, so the node passes those in as callbacks.
+
+// openMembership creates the membership and the parts that depend on it. The keystore must be open.
 func (n *node) openMembership(context.Context) error {
 	n.member.membership = membership.New(membership.Config{
 		File:   n.machine.cfg.Swarm,
@@ -47,11 +51,11 @@ func (n *node) openMembership(context.Context) error {
 		Logger:     n.logger,
 	}
 	n.diagnosis.startsFile().Load()
-	n.member.unlockKey = &keystore.Keeper{Keys: n.member.keys, File: n.machine.file, Logger: n.logger}
+	n.member.unlockKey = &keystore.KeySaver{Keys: n.member.keys, File: n.machine.file, Logger: n.logger}
 	return nil
 }
 
-// membershipParts returns the parts of the node that the membership drives.
+// membershipParts returns the callbacks through which the membership uses the rest of the node.
 func (n *node) membershipParts() membership.Parts {
 	return membership.Parts{
 		Executor:   executor{n.workloads.tasks},
@@ -86,8 +90,8 @@ func (n *node) membershipParts() membership.Parts {
 	}
 }
 
-// newKeyRotation returns the rotation of the keystore's keys, with the parts that are
-// sealed whether the node is in a swarm or not.
+// newKeyRotation returns the key rotation for the keystore. Parts lists the encrypted files that a node has whether
+// or not it is in a swarm. Each must be re-encrypted before the old key is deleted.
 func (n *node) newKeyRotation() *keystore.Rotation {
 	return &keystore.Rotation{
 		Keys: n.member.keys,
@@ -101,8 +105,8 @@ func (n *node) newKeyRotation() *keystore.Rotation {
 	}
 }
 
-// endMaintenance informs the managers that the node is back, if it runs the OS image or
-// under systemd, and so may have been drained for a restart.
+// endMaintenance tells the managers that the node is back. A node on the OS image or under systemd drains itself
+// before its machine reboots, and this undoes that drain.
 func (w *workloads) endMaintenance(ctx context.Context) error {
 	if w.machine.system == nil && !w.machine.shutdown.UnderSystemd() {
 		return nil
@@ -118,13 +122,13 @@ type executor struct{ *tasks.Executor }
 func (e executor) Controller(a *object.Assignment) (agent.Controller, error) {
 	c, err := e.Executor.Controller(a)
 	if err != nil {
-		return nil, err
+		return nil, err // not c, which would be a non-nil interface holding a nil pointer
 	}
 	return c, nil
 }
 
-// controlRoutes returns what this node serves at its control port while it is a manager,
-// beside the membership's own routes.
+// controlRoutes returns the routes that this node serves to other nodes on its control port while it is a manager, in
+// addition to the membership's own.
 func (n *node) controlRoutes() []control.Route {
 	nodes := []control.Class{control.Worker, control.Manager}
 	relay := imagehost.NewRelay(imagehost.RelayConfig{

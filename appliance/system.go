@@ -11,6 +11,9 @@ import (
 	"skep/appliance/hostos"
 )
 
+// This file has what a node does only on Skep's OS image, where it also manages the machine: OS updates, installation
+// and shutdown. On other systems machine.system is nil.
+
 // openSystem detects the OS image.
 func (m *machine) openSystem(context.Context) (err error) {
 	m.system, err = hostos.Open(hostos.Config{
@@ -20,7 +23,8 @@ func (m *machine) openSystem(context.Context) (err error) {
 	return err
 }
 
-// os returns the OS image for the API, nil if the machine does not run one.
+// os returns the implementation of the "skep os" API. If the machine does not run the OS image, it returns a nil
+// interface rather than a nil pointer.
 func (m *machine) os() skepapi.OS {
 	if m.system == nil {
 		return nil
@@ -28,8 +32,8 @@ func (m *machine) os() skepapi.OS {
 	return m.system
 }
 
-// followSystem runs the parts of the OS image, if the machine runs one.
-func (m *machine) followSystem(ctx context.Context) error {
+// runOSImageParts runs the background jobs of the OS image, if the machine runs it.
+func (m *machine) runOSImageParts(ctx context.Context) error {
 	s := m.system
 	if s == nil {
 		return nil
@@ -41,10 +45,12 @@ func (m *machine) followSystem(ctx context.Context) error {
 	return run(ctx, parts)
 }
 
-// runWithMachine runs the parts of an unlocked node. When the machine of an OS image ends,
-// it informs the swarm, so that other nodes take over its tasks at once, and then
-// stops the containers.
-func (n *node) runWithMachine(ctx context.Context, parts []part) error {
+// runUntilShutdown runs the parts of an unlocked node.
+//
+// On the OS image it also handles a shutdown of the machine. It first tells the swarm, so that other nodes take over
+// the tasks at once, and then stops the containers. The parts must keep running while the swarm is told, so they get
+// a context that is cancelled only after that.
+func (n *node) runUntilShutdown(ctx context.Context, parts []part) error {
 	if !upgrade.OnImage() {
 		return run(ctx, parts)
 	}
@@ -59,9 +65,9 @@ func (n *node) runWithMachine(ctx context.Context, parts []part) error {
 	defer stop()
 	err := run(inner, parts)
 	if !n.machine.shutdown.Signalled() {
-		return err // it failed, and is started again
+		return err // the machine stays up and the node is restarted, so the containers keep running
 	}
-	// The last seconds are for the kernel to end what was killed.
+	// The extra seconds let the kernel clean up containers that had to be killed.
 	ending, done := context.WithTimeout(context.WithoutCancel(ctx), initctl.LongestGrace+5*time.Second)
 	defer done()
 	return errors.Join(err, n.workloads.containers.Halt(ending, initctl.LongestGrace))

@@ -17,14 +17,17 @@ import (
 	"skep/store/pace"
 )
 
+// Certificates and logs need a correct clock, and the OS image has no NTP daemon. This file is a small NTP client. It
+// also saves the time on disk, for machines whose hardware clock loses it.
+
 const (
-	// clockFile has the time of the last correction as its modification time, and lastRunFile
-	// the last time at which the machine ran, with or without a time server.
+	// These two files are empty, and store a time as their modification time. clockFile has the last NTP correction.
+	// lastRunFile has the last time at which the machine was running, with or without NTP.
 	clockFile    = stateDir + "/clock"
 	lastRunFile  = stateDir + "/last-run"
 	saveInterval = 15 * time.Minute
-	// stepThreshold is the offset from which on the clock is set at once. A smaller
-	// offset is corrected slowly, so that time does not go back for programs.
+	// stepThreshold is the smallest offset that is corrected with a jump. Smaller offsets are slewed, so that
+	// programs do not see time go backwards.
 	stepThreshold = 500 * time.Millisecond
 )
 
@@ -37,7 +40,8 @@ func restoreClock(context.Context) error {
 	return nil
 }
 
-// startTime returns the time with which a machine starts whose hardware clock says now.
+// startTime returns the time to set at boot, given the hardware clock's time (now), the last NTP correction and the
+// last time at which the machine ran.
 func startTime(now, corrected, lastRun time.Time) time.Time {
 	// A hardware clock that was reset shows a date before this code was written, or at least before
 	// its last correction.
@@ -45,7 +49,8 @@ func startTime(now, corrected, lastRun time.Time) time.Time {
 	if wasReset := now.Year() < earliestYear || now.Before(corrected); wasReset {
 		return slices.MaxFunc([]time.Time{now, corrected, lastRun}, time.Time.Compare)
 	}
-	// No time server has confirmed lastRun. If it is later, the user has corrected a clock that was ahead.
+	// The hardware clock is plausible, so trust it. A later lastRun proves nothing, because no time server confirmed
+	// it: the user may have corrected a clock that was ahead.
 	return now
 }
 
@@ -70,6 +75,7 @@ func (c *clock) saveRegularly(ctx context.Context) {
 	}
 }
 
+// clock synchronizes the system clock with NTP servers.
 type clock struct {
 	journal  *journal
 	problems *problems
@@ -77,7 +83,7 @@ type clock struct {
 	syncing  sync.Mutex  // held while the clock is compared and corrected
 }
 
-// syncClock corrects the clock by the first of the servers that answers, if there are any.
+// syncClock corrects the clock using the first server that responds. Without servers it does nothing.
 func (c *clock) syncClock(servers []string) error {
 	if len(servers) == 0 {
 		return nil
@@ -87,7 +93,7 @@ func (c *clock) syncClock(servers []string) error {
 	defer c.syncing.Unlock()
 	offset, err := queryTime(servers)
 	if err == nil {
-		err = correct(offset)
+		err = correctClock(offset)
 	}
 	if err != nil {
 		c.journal.log("clock: %v", err)
@@ -99,7 +105,8 @@ func (c *clock) syncClock(servers []string) error {
 	return nil
 }
 
-// keepTime keeps the clock right by the time servers of the node file or of the network.
+// keepTime synchronizes the clock periodically, and whenever the list of time servers changes. The list comes from
+// the node file or from DHCP.
 func (c *clock) keepTime(ctx context.Context, timeServers func() []string) {
 	var asked []string
 	var due time.Time
@@ -139,8 +146,8 @@ func queryTime(servers []string) (time.Duration, error) {
 	return 0, errors.Join(errs...)
 }
 
-// correct corrects the system's clock and the hardware clock by an offset.
-func correct(offset time.Duration) error {
+// correctClock adjusts the system clock by offset, and then saves the time on disk and in the hardware clock.
+func correctClock(offset time.Duration) error {
 	if offset.Abs() >= stepThreshold {
 		if err := setClock(time.Now().Add(offset)); err != nil {
 			return err

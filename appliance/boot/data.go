@@ -15,7 +15,12 @@ import (
 	"skep/appliance/boot/crypt"
 )
 
-// dataState is how far the data partition has come.
+// The data partition is mounted on /var, and holds everything that the machine keeps across reboots. It is set up in
+// two steps. openData mounts an existing file system early in the boot. createData formats a new partition later,
+// once the node file has said whether to encrypt it. If the partition cannot be used, /var is a tmpfs, so that the
+// node still starts and can report the problem.
+
+// dataState is the state of the data partition.
 type dataState int
 
 const (
@@ -31,16 +36,17 @@ const (
 // data is the data partition.
 type data struct {
 	state dataState
-	// partition is its file, which has size bytes. It stays open for the vault.
+	// partition is the open block device, and size its length in bytes. It stays open because vault uses it.
 	partition *os.File
 	size      int64
-	// used is set if it has had a file system, or may have had one.
+	// used is set if the partition has had a file system, or may have had one. It is then never formatted.
 	used bool
-	// vault is nil if the partition is not encrypted, or not yet.
+	// vault manages the keys of an encrypted (LUKS) partition. It is nil if the partition is not encrypted, or not
+	// yet.
 	vault *crypt.Vault
 }
 
-// storage finds, formats and mounts the data partition and the further disks.
+// storage finds, formats and mounts the data partition and the additional disks from the node file.
 type storage struct {
 	journal  *journal
 	problems *problems
@@ -48,38 +54,38 @@ type storage struct {
 	hardware *hardware
 	file     *nodeFile
 
-	disk   *disk // nil in live mode: nothing is kept
+	disk   *disk // the boot disk; nil if the machine runs from memory
 	noData bool  // see [initctl.Findings]
 	data   data
-	// furtherDisks are those that mountDisks has tried to mount.
-	furtherDisks []config.Disk
+	// extraDisks are those that mountDisks has tried to mount.
+	extraDisks []config.Disk
 }
 
-// openData mounts a data partition that has a file system on /var. The first boot creates the
-// partition; when the disk has grown, the partition is enlarged.
+// openData mounts the data partition on /var if it has a file system. On the first boot it adds the partition to the
+// partition table, and if the disk has grown, it enlarges the partition.
 func (st *storage) openData(ctx context.Context) error {
 	if st.disk == nil {
-		return mountLive()
+		return mountVarInMemory()
 	}
 	p, err := st.disk.dataPartition()
 	if err == nil {
 		err = st.openPartition(ctx, p)
 	}
-	return st.orMemory(err)
+	return st.fallBackToMemory(err)
 }
 
-// orMemory returns err. If that has left /var without the partition, it mounts a tmpfs there, so that the
-// node still starts and an operator can reach it.
-func (st *storage) orMemory(err error) error {
+// fallBackToMemory returns err. If that error left /var without the data partition, it also mounts a tmpfs there, so
+// that the node still starts and an operator can reach it.
+func (st *storage) fallBackToMemory(err error) error {
 	if err == nil || st.data.state == mounted {
 		return err
 	}
 	if st.data.state != waitsForKey {
 		st.data.state = inMemory
-		err = fmt.Errorf("%w; %s", err, keepsNothing)
+		err = fmt.Errorf("%w; %s", err, noStorageText)
 	}
 	st.noData = true
-	return errors.Join(err, mountLive())
+	return errors.Join(err, mountVarInMemory())
 }
 
 // openPartition finds out what the data partition holds, and mounts it if it can. It never formats: an
@@ -112,7 +118,7 @@ func (st *storage) openPartition(ctx context.Context, p gpt.Partition) (err erro
 		d.state = unformatted
 		return nil
 	}
-	// Anything else is somebody's data, perhaps damaged. It is checked and mounted, or left alone.
+	// Anything else may be the user's data, perhaps damaged. Check and mount it, or fail and leave it untouched.
 	return st.mountData(ctx, device, d.size, false)
 }
 
@@ -121,7 +127,8 @@ func mayFormat(content blockdev.Ext4State, used bool) bool {
 	return content == blockdev.Ext4Empty && !used
 }
 
-// createData formats a new data partition as the node file says.
+// createData formats a new data partition, with the encryption that the node file asks for. If the partition already
+// has data, it only reports a mismatch with the node file.
 func (st *storage) createData(ctx context.Context) (err error) {
 	switch d := &st.data; {
 	case d.state == mounted && d.encryption() != st.file.cfg.Encryption:
@@ -143,7 +150,7 @@ func (st *storage) createData(ctx context.Context) (err error) {
 			err = st.mountData(ctx, d.partition.Name(), d.size, true)
 		}
 	}
-	return st.orMemory(err)
+	return st.fallBackToMemory(err)
 }
 
 func encryptionDiffers(actual, wanted string) string {
@@ -153,7 +160,8 @@ func encryptionDiffers(actual, wanted string) string {
 	return fmt.Sprintf("the data partition was created with 'encryption: %s', but the node file has %q; change the node file to match", actual, wanted)
 }
 
-// mountData mounts the file system on a device of size bytes on /var.
+// mountData mounts device, which has size bytes, on /var. fresh means that it was just formatted, and still needs its
+// own UUID.
 func (st *storage) mountData(ctx context.Context, device string, size int64, fresh bool) error {
 	if err := st.mountChecked(ctx, device, "/var"); err != nil {
 		return err
@@ -165,11 +173,12 @@ func (st *storage) mountData(ctx context.Context, device string, size int64, fre
 	if fresh {
 		err = blockdev.IdentifyExt4("/var")
 	}
-	go st.grow("data", "/var", size) // while the node starts: this takes a minute on large disks
+	go st.grow("data", "/var", size) // in the background, because it takes a minute on large disks
 	// From now on, the partition is never formatted again, even if damage makes it look empty.
 	return errors.Join(err, st.disk.markUsed())
 }
 
+// grow enlarges the file system on dir to size bytes, and reports a failure as a problem of part.
 func (st *storage) grow(part, dir string, size int64) {
 	if err := blockdev.GrowExt4(dir, size); err != nil {
 		st.journal.log("%s: %v", part, err)
@@ -177,12 +186,13 @@ func (st *storage) grow(part, dir string, size int64) {
 	}
 }
 
-func mountLive() error {
+// mountVarInMemory mounts a tmpfs on /var.
+func mountVarInMemory() error {
 	defer makeVarDirs("/var")
 	return unix.Mount("tmpfs", "/var", "tmpfs", unix.MS_NODEV, "mode=0755,size=80%")
 }
 
-// makeVarDirs makes the directories that programs expect in /var, and those that / has links to.
+// makeVarDirs creates the directories that programs expect in /var, and the targets of the read-only root's symlinks.
 func makeVarDirs(top string) {
 	for _, dir := range append(config.KeptDirs(), "/lib", "/tmp") {
 		_ = os.MkdirAll(top+dir, 0o755)

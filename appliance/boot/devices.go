@@ -18,18 +18,21 @@ import (
 	"skep/store/pace"
 )
 
-// namedModules returns the modules that every machine gets: no device has an alias for
-// them. The transport of vsock is not among them: the kernel takes only one, and each hypervisor
-// has its own.
-func namedModules() []string {
+// The OS image has no udev, so the init process loads drivers itself. Each device has a "modalias" that identifies
+// its driver. We scan /sys for the devices that exist at boot ("coldplug"), and listen to the kernel's events for
+// those that appear later.
+
+// baseModules returns the modules to load on every machine, because no device's alias triggers them. The vsock
+// transport is not among them: the kernel accepts only one, and each hypervisor has its own.
+func baseModules() []string {
 	return []string{
 		"loop", "overlay", "vfat", "nls_cp437", "nls_ascii", "nls_iso8859_1", "nls_utf8", "ext4",
 		"evdev", "button", "vsock", "vsock_loopback", "qemu_fw_cfg",
 	}
 }
 
-// transportOf returns the module of vsock for a hypervisor whose transport no device has an alias for.
-func transportOf(vendor string) []string {
+// vsockTransport returns the vsock module for hypervisors on which no device's alias triggers it.
+func vsockTransport(vendor string) []string {
 	switch {
 	case strings.HasPrefix(vendor, "VMware"):
 		return []string{"vmw_vsock_vmci_transport"}
@@ -41,10 +44,9 @@ func transportOf(vendor string) []string {
 	return nil
 }
 
-// canWait reports whether the module for an alias can be loaded after the node has
-// started. The aliases of processors load cryptography, whose self-tests take seconds on
-// a slow machine.
-func canWait(alias string) bool { return strings.HasPrefix(alias, "cpu:") }
+// canLoadLate reports whether the module for an alias can be loaded after the node has started. CPU aliases load
+// cryptography modules, whose self-tests would delay the boot by seconds on a slow machine.
+func canLoadLate(alias string) bool { return strings.HasPrefix(alias, "cpu:") }
 
 // hardware loads the drivers of devices, and waits for devices to appear.
 type hardware struct {
@@ -71,9 +73,9 @@ func (hw *hardware) loadModules(ctx context.Context) error {
 		return err
 	}
 	go hw.followDevices(ctx, source) // until the machine ends
-	hw.coldplug(canWait)
-	vendor, _ := os.ReadFile(firmwareFacts + "/sys_vendor") // not every firmware names one
-	return errors.Join(hw.loader.Load(namedModules()...), hw.loader.Load(transportOf(string(vendor))...), hw.mountVariables())
+	hw.coldplug(canLoadLate)
+	vendor, _ := os.ReadFile(dmiDir + "/sys_vendor") // not every firmware names one
+	return errors.Join(hw.loader.Load(baseModules()...), hw.loader.Load(vsockTransport(string(vendor))...), hw.mountEFIVars())
 }
 
 // makeDeviceFiles makes the files of the drivers that are loaded on demand, such as /dev/net/tun.
@@ -116,20 +118,20 @@ func (hw *hardware) onNewDevices(ctx context.Context, f func()) {
 	}
 }
 
-// mountVariables mounts the variables of a UEFI firmware.
-func (hw *hardware) mountVariables() error {
+// mountEFIVars mounts the UEFI variables, if the machine has UEFI firmware.
+func (hw *hardware) mountEFIVars() error {
 	const dir = string(bootentry.OfMachine)
 	if _, err := os.Stat(dir); err != nil {
 		return nil //nolint:nilerr // the firmware is a BIOS
 	}
-	return errors.Join(hw.loader.Load("efivarfs"), unix.Mount("efivarfs", dir, "efivarfs", safe, ""))
+	return errors.Join(hw.loader.Load("efivarfs"), unix.Mount("efivarfs", dir, "efivarfs", restrictedFlags, ""))
 }
 
 // coldplug loads the modules of the devices that are present.
 func (hw *hardware) coldplug(skip func(string) bool) {
 	for alias, err := range hw.loader.Coldplug("/sys/devices", skip) {
 		if errors.Is(err, os.ErrNotExist) {
-			continue // the image lacks the modules that no node needs
+			continue // the image omits drivers that a server does not need
 		}
 		hw.journal.log("device %.60s: %v", alias, err)
 	}
@@ -144,8 +146,8 @@ func after(ctx context.Context, d time.Duration, f func()) {
 	}()
 }
 
-// followDevices loads the drivers of new devices, and wakes the steps that wait for a
-// disk or a network card.
+// followDevices loads the drivers of new devices, and wakes the steps that are waiting for a disk or a network
+// interface.
 func (hw *hardware) followDevices(ctx context.Context, source *modules.Events) {
 	for {
 		e, err := source.Next(ctx)
@@ -153,7 +155,7 @@ func (hw *hardware) followDevices(ctx context.Context, source *modules.Events) {
 		case ctx.Err() != nil:
 			return
 		case errors.Is(err, modules.ErrMissed):
-			hw.coldplug(canWait)
+			hw.coldplug(canLoadLate)
 			hw.linkSerialPorts()
 			hw.events.wake()
 			continue
@@ -167,7 +169,7 @@ func (hw *hardware) followDevices(ctx context.Context, source *modules.Events) {
 		if e.Action != "add" {
 			continue
 		}
-		if e.Alias != "" && !canWait(e.Alias) {
+		if e.Alias != "" && !canLoadLate(e.Alias) {
 			if err := hw.loader.Load(e.Alias); err != nil && !errors.Is(err, os.ErrNotExist) {
 				hw.journal.log("device %s: %v", e.Path, err)
 			}

@@ -28,13 +28,13 @@ const (
 	diskTimeout = 20 * time.Second
 	// minDataSize is the size in bytes that a data partition must have.
 	minDataSize = 256 << 20
-	// keysSize covers the headers and the first seven keyslots of an encrypted partition.
+	// keysSize covers the LUKS headers and the first seven keyslots of an encrypted partition.
 	keysSize = 2 << 20
-	// wasUsed is the attribute of a data partition that has had a file system. Such a
-	// partition is never formatted, even if it looks empty.
+	// wasUsed is the GPT attribute bit of a data partition that has had a file system. Such a partition is never
+	// formatted, even if it looks empty. See layout.go.
 	wasUsed = 1 << 48
 
-	keepsNothing = "no persistent storage: this node will not create or join a swarm"
+	noStorageText = "no persistent storage: this node will not create or join a swarm"
 )
 
 // disk is the disk that the machine booted from.
@@ -43,19 +43,19 @@ type disk struct {
 	table *gpt.Table
 }
 
-// findDisk finds the disk that has a partition for the node file. Without one the
-// machine runs in memory and keeps nothing.
+// findDisk finds the boot disk, which it recognizes by the partition SWARM-CONFIG. Without one, the machine runs from
+// memory. That is an error unless the kernel was booted with skep.live=1, as it is from the ISO or by PXE.
 func (st *storage) findDisk(ctx context.Context) error {
 	timeout := diskTimeout
 	switch {
-	case st.args["skep.iso"] == "1": // a machine that misses its disk would found a swarm in memory
+	case st.args["skep.iso"] == "1": // wait briefly: if an installed disk were missed, the node would create a swarm in memory
 		timeout = driveTimeout
 	case st.args["skep.live"] == "1":
 		timeout = 50 * time.Millisecond
 	}
 	var candidates []*disk
 	err := st.hardware.await(ctx, timeout, func() bool {
-		candidates = startedFrom(searchDisks(), st.args["skep.esp"])
+		candidates = filterByESP(searchDisks(), st.args["skep.esp"])
 		return len(candidates) > 0
 	})
 	if len(candidates) > 0 {
@@ -69,7 +69,7 @@ func (st *storage) findDisk(ctx context.Context) error {
 	}
 	if err != nil {
 		st.noData = true
-		return fmt.Errorf("cannot find the boot disk, which has a partition %s (%w); %s", configPartition, err, keepsNothing)
+		return fmt.Errorf("cannot find the boot disk, which has a partition %s (%w); %s", configPartition, err, noStorageText)
 	}
 	return nil
 }
@@ -82,9 +82,9 @@ func (st *storage) diskName() string {
 	return st.disk.name
 }
 
-// startedFrom returns the disks whose ESP has the GUID that the boot loader gave. Older boot
-// loaders give none.
-func startedFrom(disks []*disk, esp string) []*disk {
+// filterByESP returns the disks whose EFI system partition has the GUID esp, which the boot loader passes to the
+// kernel. Older boot loaders pass none, and then all disks are returned.
+func filterByESP(disks []*disk, esp string) []*disk {
 	id, err := gpt.ParseGUID(esp)
 	if err != nil {
 		return disks
@@ -95,8 +95,9 @@ func startedFrom(disks []*disk, esp string) []*disk {
 	})
 }
 
-// followBootEntry keeps the firmware's boot menu right after the first boot has given the partitions new GUIDs.
-func (st *storage) followBootEntry(context.Context) error {
+// updateBootEntry updates the UEFI boot menu after the first boot has given the partitions new GUIDs. The menu's
+// entry refers to a partition by its GUID, and would otherwise no longer work.
+func (st *storage) updateBootEntry(context.Context) error {
 	old, err := gpt.ParseGUID(st.args["skep.esp"])
 	startedFromDisk := err == nil && st.disk != nil
 	if !startedFromDisk {
@@ -113,7 +114,7 @@ func (st *storage) followBootEntry(context.Context) error {
 	return nil
 }
 
-// searchDisks returns the disks that have the image.
+// searchDisks returns the disks on which the OS image is installed.
 func searchDisks() (found []*disk) {
 	entries, _ := os.ReadDir("/sys/block")
 	for _, e := range entries {
@@ -164,8 +165,8 @@ func (d *disk) markUsed() error {
 	return errors.Join(d.table.Write(f), f.Close())
 }
 
-// dataPartition returns the data partition. It creates a missing one and enlarges one
-// that has free space behind it.
+// dataPartition returns the data partition. It creates the partition if it is missing, and enlarges it if there is
+// free space after it.
 func (d *disk) dataPartition() (gpt.Partition, error) {
 	f, err := os.OpenFile("/dev/"+d.name, os.O_RDWR, 0)
 	if err != nil {

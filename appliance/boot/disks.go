@@ -18,16 +18,19 @@ import (
 	"skep/store/durable"
 )
 
-// templateLabel is the label of a data partition, and that of a further disk until its first mount.
+// This file mounts the additional disks that the node file lists under "disks". The boot disk is in disk.go.
+
+// templateLabel is the label of a newly formatted file system. The data partition keeps it. An additional disk is
+// relabelled at its first mount.
 const templateLabel = "SWARMDATA"
 
-// mountDisks mounts the further disks of the node file.
+// mountDisks mounts the additional disks. A disk that fails is reported as a problem, and does not stop the others.
 func (st *storage) mountDisks(ctx context.Context) error {
 	if st.noData {
-		return nil // without its data partition the node enters no swarm, and an unlock repeats this step
+		return nil // the node joins no swarm without its data partition, and unlocking that repeats this step
 	}
 	disks, err := rememberDisks(stateDir+"/disks", st.file.cfg.Disks, st.file.withoutFile)
-	st.furtherDisks = disks
+	st.extraDisks = disks
 	if len(disks) == 0 {
 		return err
 	}
@@ -48,11 +51,11 @@ func (st *storage) mountDisks(ctx context.Context) error {
 	return err
 }
 
-// rememberDisks returns the disks to mount, and keeps them in a file. A machine that has lost its node
-// file mounts those of its last start: its services would otherwise start with empty volumes.
+// rememberDisks returns the disks to mount, and saves that list in file. If the node file is lost (withoutFile), it
+// returns the list from the last boot instead, because services would otherwise start with empty volumes.
 func rememberDisks(file string, named []config.Disk, withoutFile bool) (disks []config.Disk, err error) {
 	if text, err := os.ReadFile(file); err == nil {
-		_ = json.Unmarshal(text, &disks) // then it is written again
+		_ = json.Unmarshal(text, &disks) // a damaged file counts as an empty list
 	}
 	if withoutFile || slices.Equal(disks, named) {
 		return disks, nil
@@ -61,8 +64,8 @@ func rememberDisks(file string, named []config.Disk, withoutFile bool) (disks []
 	return named, durable.ReplaceFile(file, text, 0o600)
 }
 
-// mountDisk mounts a disk. If that fails, the directory becomes read-only: otherwise a database would
-// start there without its data.
+// mountDisk mounts a disk. If that fails, it mounts an empty, read-only tmpfs in its place. Otherwise a database
+// would initialize itself in the empty directory, and run without its data.
 func (st *storage) mountDisk(ctx context.Context, devices []blockdev.Device, d config.Disk, all []config.Disk) error {
 	dir := d.MountPoint()
 	mode := os.FileMode(0o755)
@@ -81,13 +84,13 @@ func (st *storage) mountDisk(ctx context.Context, devices []blockdev.Device, d c
 		err = st.mountDevice(ctx, device, d)
 	}
 	if isMounted, _ := mountinfo.Mounted(dir); err != nil && !isMounted {
-		return errors.Join(fmt.Errorf("%w\n%s is empty and read-only", err, d.Mount), unix.Mount("missing", dir, "tmpfs", safe|unix.MS_RDONLY, "mode=0755"))
+		return errors.Join(fmt.Errorf("%w\n%s is empty and read-only", err, d.Mount), unix.Mount("missing", dir, "tmpfs", restrictedFlags|unix.MS_RDONLY, "mode=0755"))
 	}
 	return err
 }
 
-// mountDevice mounts the device of a disk, and formats it first if it is empty. It labels and enlarges only
-// the file systems that a machine has made itself.
+// mountDevice mounts a disk's block device, and formats it first if it is empty. It relabels and enlarges only file
+// systems that Skep created.
 func (st *storage) mountDevice(ctx context.Context, device blockdev.Device, d config.Disk) (err error) {
 	dir := d.MountPoint()
 	switch device.Kind {
@@ -98,7 +101,9 @@ func (st *storage) mountDevice(ctx context.Context, device blockdev.Device, d co
 			return err
 		}
 	case "ext4":
+		// Checked and mounted below.
 	default:
+		// Skep creates only ext4, so this is the user's file system, and is mounted as it is.
 		var options string
 		_ = st.hardware.await(ctx, diskTimeout, func() bool { // the other half of a mirror may appear later
 			options, err = blockdev.MountOptions(blockdev.List(), device)
@@ -125,7 +130,8 @@ func (st *storage) mountDevice(ctx context.Context, device blockdev.Device, d co
 	if !device.IsOwn() { // other file systems are left as they are
 		return err
 	}
-	// The kernel may give the disk another name at the next start. The label then finds it again.
+	// The node file names this disk as the kernel does, such as sdb, and that name may change at the next boot. The
+	// label lets us find the disk again.
 	if label := blockdev.LabelFor(d); blockdev.ByKernelName(d) && device.Label != label {
 		err = errors.Join(err, blockdev.LabelExt4(dir, label))
 	}
@@ -133,9 +139,9 @@ func (st *storage) mountDevice(ctx context.Context, device blockdev.Device, d co
 	return err
 }
 
-// dataMounts returns the mount points of the data partition and the further disks.
+// dataMounts returns the mount points of the data partition and the additional disks, one per device.
 func dataMounts() (dirs []string) {
-	all, _ := mountinfo.GetMounts(mountinfo.PrefixFilter("/var")) // then there are none
+	all, _ := mountinfo.GetMounts(mountinfo.PrefixFilter("/var")) // after an error the list is empty
 	seen := map[string]bool{}
 	for _, mount := range all {
 		if slices.Contains([]string{"ext4", "xfs", "btrfs"}, mount.FSType) && !seen[mount.Source] {

@@ -16,10 +16,14 @@ import (
 	"skep/appliance/boot/initctl"
 )
 
-// replyTime is how long the node has to answer its client before it is stopped.
-const replyTime = time.Second
+// The data partition can be encrypted with LUKS; package crypt calls such a partition and its keys a "vault". With
+// "encryption: tpm" the TPM unlocks it during the boot. With a key, or if the TPM fails, the node first starts with
+// /var in memory, and waits for "skep os unlock".
 
-// encryption says what opens the partition, in the words of the node file.
+// unlockReplyDelay gives the node time to respond to "skep os unlock" before it is restarted.
+const unlockReplyDelay = time.Second
+
+// encryption returns how the partition is encrypted, as a value of the node file's key "encryption".
 func (d *data) encryption() string {
 	switch {
 	case d.vault != nil:
@@ -30,7 +34,8 @@ func (d *data) encryption() string {
 	return ""
 }
 
-// openVault opens and mounts an encrypted partition, if it needs no operator.
+// openVault unlocks and mounts an encrypted partition with the TPM. If that is not possible, it returns an error and
+// leaves the partition waiting for a key.
 func (st *storage) openVault(ctx context.Context) error {
 	d := &st.data
 	if d.vault.Mode() != config.ByTPM {
@@ -43,19 +48,22 @@ func (st *storage) openVault(ctx context.Context) error {
 		return fmt.Errorf("the data partition is locked and waiting for its recovery key: %w", err)
 	}
 	if anyState {
-		// Before it replaced a boot loader, the last run allowed any state. That must end with this start.
+		// The previous boot replaced the boot loader, and relaxed the TPM policy for that; see sealForAnyState.
+		// Tighten it again now.
 		st.sealForThisState()
 	}
 	return st.mountVault(ctx)
 }
 
+// sealForThisState lets the TPM release the partition's key only in the current Secure Boot state.
 func (st *storage) sealForThisState() {
 	if err := st.data.vault.Seal(false); err != nil {
 		st.problems.set("TPM", "cannot seal the data partition's key for the current Secure Boot state: "+err.Error())
 	}
 }
 
-// sealForAnyState lets the next start open the partition whatever its Secure Boot state is.
+// sealForAnyState lets the TPM release the partition's key in any Secure Boot state, until the next boot. The node
+// asks for this before it replaces a boot loader, which may change that state.
 func (d *data) sealForAnyState() error {
 	if d.encryption() != config.ByTPM {
 		return nil
@@ -77,8 +85,8 @@ func (st *storage) mountVault(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	// The partition table says that it is unused, but other programs rewrite tables. So the decrypted
-	// content must have no file system either.
+	// Even if the partition table says that the partition is unused, another program may have rewritten the table. So
+	// format only if the decrypted content has no file system either.
 	written, err := hasFileSystem(device)
 	fresh := !d.used && !written
 	if err == nil && fresh {
@@ -112,10 +120,11 @@ func format(device string) error {
 	return errors.Join(blockdev.FormatExt4(f), f.Close())
 }
 
-// unlock takes an operator's key. If it is right, the node is started again on the partition.
+// unlock tries a key from an operator. If it is right, the node is stopped shortly afterwards, the partition is
+// mounted, and the node is started again.
 func (m *machine) unlock(ctx context.Context, key string) (err error) {
 	d := &m.storage.data
-	defer debug.FreeOSMemory() // of the key's derivation
+	defer debug.FreeOSMemory() // deriving the key takes a lot of memory
 	switch {
 	case m.unlocked || d.state != waitsForKey:
 		return errors.New("the data partition is not locked")
@@ -132,15 +141,17 @@ func (m *machine) unlock(ctx context.Context, key string) (err error) {
 	}
 	m.unlocked = true
 	if d.vault.Mode() == config.ByTPM {
-		// The TPM has failed to open it. With a new seal, the next start needs no recovery key.
+		// The operator needed the recovery key because the TPM failed. Seal a new key, so that the next boot works
+		// unattended.
 		m.storage.sealForThisState()
 	}
-	after(ctx, replyTime, func() { m.child.interrupt(func() { m.moveToVault(ctx) }) })
+	after(ctx, unlockReplyDelay, func() { m.child.interrupt(func() { m.switchToUnlockedData(ctx) }) })
 	return nil
 }
 
-// moveToVault replaces /var in memory by the partition, and repeats the steps that depend on it.
-func (m *machine) moveToVault(ctx context.Context) {
+// switchToUnlockedData replaces the tmpfs on /var with the unlocked partition, and repeats the boot steps that depend
+// on /var. The node must not be running.
+func (m *machine) switchToUnlockedData(ctx context.Context) {
 	m.problems.set("data", "")
 	m.runSteps(ctx, []step{
 		{name: "data", run: func(ctx context.Context) error {
@@ -148,7 +159,7 @@ func (m *machine) moveToVault(ctx context.Context) {
 			if err := unix.Unmount("/var", unix.MNT_DETACH); err != nil {
 				return fmt.Errorf("unmount /var: %w", err)
 			}
-			return m.storage.orMemory(m.storage.mountVault(ctx))
+			return m.storage.fallBackToMemory(m.storage.mountVault(ctx))
 		}},
 		{name: "clock", run: restoreClock},
 		{name: "identity", run: m.net.identify},

@@ -12,7 +12,8 @@ import (
 	"skep/appliance/boot/guestagent"
 )
 
-// serveGuestAgent answers a hypervisor that has given the machine the port of QEMU's guest agent.
+// serveGuestAgent runs a QEMU guest agent, if the hypervisor provides a virtio port for one. Through it, Proxmox and
+// libvirt read the machine's addresses, shut it down, and freeze its file systems for snapshots.
 func (m *machine) serveGuestAgent(ctx context.Context) {
 	if _, err := os.Stat("/sys/class/virtio-ports"); err != nil {
 		return
@@ -25,7 +26,7 @@ func (m *machine) serveGuestAgent(ctx context.Context) {
 	agent := guestagent.Agent{
 		Interfaces: m.net.network.Interfaces, Version: m.version, Mounts: dataMounts, Trim: blockdev.Trim,
 		SetTime:  func(t time.Time) error { return errors.Join(setClock(t), setRTC(t.UTC())) },
-		PowerOff: func() { requestEnd(unix.SIGPWR) }, Reboot: func() { requestEnd(unix.SIGTERM) },
+		PowerOff: func() { requestShutdown(unix.SIGPWR) }, Reboot: func() { requestShutdown(unix.SIGTERM) },
 	}
 	if err := agent.Run(ctx, device); err != nil {
 		m.journal.log("%v", err)

@@ -20,13 +20,14 @@ const (
 	// stateDir is where this process keeps its files.
 	stateDir  = osimage.LogDir
 	machineID = stateDir + "/machine-id"
-	// leasedName has the last host name that DHCP has sent.
+	// leasedName stores the last host name that DHCP has sent.
 	leasedName = stateDir + "/dhcp-hostname"
 	// maxHostname is the length of the longest name that the kernel takes. DHCP may send one with a long domain.
 	maxHostname = 64
 )
 
-// identify sets the machine's ID, which is the same after each boot, and its hostname.
+// identify sets the machine ID and the host name. The ID is generated on the first boot, and kept on the data
+// partition.
 func (n *networking) identify(context.Context) (err error) {
 	text, _ := os.ReadFile(machineID) // the first boot has none
 	id := strings.TrimSpace(string(text))
@@ -39,7 +40,7 @@ func (n *networking) identify(context.Context) (err error) {
 	n.mu.Lock()
 	n.id = id
 	n.mu.Unlock()
-	return errors.Join(err, writeFile("/etc/machine-id", []byte(id+"\n"), 0o444), n.follow(n.currentSettings()))
+	return errors.Join(err, writeFile("/etc/machine-id", []byte(id+"\n"), 0o444), n.apply(n.currentSettings()))
 }
 
 // newID returns a random UUID of version 4 in the form of machine-id(5).
@@ -51,10 +52,11 @@ func newID() string {
 	return hex.EncodeToString(b[:])
 }
 
-// nameLocked sets the host name. The caller holds mu.
-func (n *networking) nameLocked() error {
+// setHostnameLocked sets the host name. It uses the first that is available: the node file's, the cloud's or
+// hypervisor's, the one from DHCP, or "skep-" and the start of the machine ID. The caller holds mu.
+func (n *networking) setHostnameLocked() error {
 	if n.id == "" {
-		return nil // the step identity sets the host name, whose default needs the ID
+		return nil // too early: the default needs the ID, so identify sets the name later
 	}
 	if name := cmp.Or(n.settings.Hostname, n.file.origin.Hostname); name != "" {
 		return setHostname(name)
@@ -66,13 +68,14 @@ func (n *networking) nameLocked() error {
 	return setHostname(cmp.Or(leased, "skep-"+n.id[:8]))
 }
 
-// rememberName returns the name that DHCP has sent, and keeps it in a file. Without one it returns the
-// last: constraints name the node, and after a power failure the router may start later than the machine.
+// rememberName returns the host name that DHCP has sent, and saves it in file. If DHCP has sent none, it returns the
+// saved one. The name must be stable, because placement constraints refer to it, and after a power failure the DHCP
+// server may start later than this machine.
 func rememberName(file, sent string) (string, error) {
 	if len(sent) > maxHostname {
 		sent, _, _ = strings.Cut(sent, ".")
 	}
-	text, _ := os.ReadFile(file) // then DHCP has never sent one
+	text, _ := os.ReadFile(file) // missing if DHCP has never sent a name
 	if last := strings.TrimSpace(string(text)); sent == "" || sent == last || len(sent) > maxHostname {
 		return last, nil
 	}

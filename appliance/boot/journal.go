@@ -11,14 +11,15 @@ import (
 	"skep/appliance/boot/initctl"
 )
 
-// journal writes to the kernel's log, which the console shows during the boot.
+// journal is the init process's log. It writes to the kernel log (/dev/kmsg), which the console shows during the boot
+// and "skep os logs kernel" shows later.
 type journal struct {
 	mu   sync.Mutex
 	kmsg *os.File
 	copy func(string)
 }
 
-// copyTo has each further line passed to a function, too.
+// copyTo also passes every later line to the function to.
 func (j *journal) copyTo(to func(string)) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -65,16 +66,17 @@ func (j *journal) write(text string) {
 	}
 }
 
-// problems is the list of the machine's problems that the screen shows, one for each part.
+// problems holds the machine's current problems, at most one for each part, such as "data" or "clock". The console
+// shows them, and the node includes them in "skep status".
 type problems struct {
 	mu   sync.Mutex
 	keys []string
 	text map[string]string
-	// publish takes the problems after each change. It may be nil.
+	// publish is called with all problems after each change. It may be nil.
 	publish func([]initctl.Problem)
 }
 
-// publishTo has the problems passed to a function, now and after each change.
+// publishTo calls publish with all problems, now and after each change.
 func (n *problems) publishTo(publish func([]initctl.Problem)) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -9,25 +9,25 @@ import (
 	"skep/appliance/boot/crypt"
 )
 
-// The OS image has no data partition; the first boot adds one in the free space behind the system. That partition
-// must be formatted once, and never again, although a damaged one can look empty. Two attributes in the partition
-// table tell the cases apart:
+// The OS image has no data partition; the first boot adds one in the free space after the system partitions. That
+// partition must be formatted once and never again, although a damaged one can look empty. Two attributes in the
+// partition table tell the cases apart:
 //
-//   - [gpt.Fresh], on the partition SWARM-CONFIG, says that the space behind the system may be overwritten. A new
+//   - [gpt.Fresh], on the partition SWARM-CONFIG, says that the space after the system may be overwritten. A new
 //     image has it, and a reset sets it.
 //   - wasUsed, on the data partition, says that the partition has had a file system.
 //
 // The data partition is formatted only if Fresh is set and wasUsed is not.
 
-// medium is a whole disk.
-type medium interface {
+// diskIO reads and writes a whole disk.
+type diskIO interface {
 	io.ReaderAt
 	io.WriterAt
 }
 
 // findData returns the data partition, and adds it to the table if it is missing there. It sets [gpt.Fresh] if the
 // partition's content shows that formatting it loses nothing. The caller writes the table.
-func (d *disk) findData(f medium) (p *gpt.Partition, added bool, err error) {
+func (d *disk) findData(f diskIO) (p *gpt.Partition, added bool, err error) {
 	if p = d.table.Find(dataPartition); p == nil {
 		p = d.unnamedData(f)
 	}
@@ -35,8 +35,9 @@ func (d *disk) findData(f medium) (p *gpt.Partition, added bool, err error) {
 		p, err = d.addData(f)
 		return p, true, err
 	}
-	// With neither attribute, somebody else has made the entry. It may begin in the middle of the data,
-	// where no header is, so it counts as unused only if samples from all over it are blank.
+	// With neither attribute, another tool created this partition. It may start in the middle of old data, where
+	// there is no header, so it counts as unused only if samples from all over it are blank, or if our own formatting
+	// of it was interrupted.
 	if p.Attributes&wasUsed == 0 && !d.isFresh() {
 		content := d.content(f, *p)
 		blank, _ := blockdev.IsBlank(content, content.Size()) // after a read error, it does not count as blank
@@ -47,7 +48,7 @@ func (d *disk) findData(f medium) (p *gpt.Partition, added bool, err error) {
 	return p, false, nil
 }
 
-// isFresh reports whether the space behind the system may be overwritten.
+// isFresh reports whether the space after the system partitions may be overwritten.
 func (d *disk) isFresh() bool { return d.table.Find(configPartition).Attributes&gpt.Fresh != 0 }
 
 // isUnused reports whether the table allows the data partition to be formatted.
@@ -85,9 +86,9 @@ func (d *disk) unnamedData(f io.ReaderAt) *gpt.Partition {
 	return nil
 }
 
-// addData adds a data partition to the table. If that is a new one, it also gives the disk new GUIDs:
-// until then all disks that an image was copied to have the same.
-func (d *disk) addData(f medium) (*gpt.Partition, error) {
+// addData adds a data partition to the table. Unless it finds old data to keep there, it also gives the disk new
+// GUIDs, because all disks that were written from one image start with the same ones.
+func (d *disk) addData(f diskIO) (*gpt.Partition, error) {
 	p, err := d.table.Add(gpt.Partition{Type: gpt.LinuxData, Name: dataPartition}, 0)
 	if err != nil {
 		return nil, err

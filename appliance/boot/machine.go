@@ -9,7 +9,7 @@ import (
 	"skep/appliance/boot/initctl"
 )
 
-// machine is the state of the boot. A step fills fields that later steps use.
+// machine holds the state of the init process. Each boot step fills in fields that later steps use.
 type machine struct {
 	version  string
 	journal  *journal
@@ -21,7 +21,7 @@ type machine struct {
 	net      *networking
 	clock    *clock
 	display  *display
-	ending   *ending
+	shutdown *shutdown
 	child    *supervisor
 	unlocked bool // an operator has given the key of the data partition
 }
@@ -34,11 +34,12 @@ func newMachine(version string) *machine {
 	m.net = &networking{journal: m.journal, problems: m.problems, hardware: m.hardware, file: m.file}
 	m.clock = &clock{journal: m.journal, problems: m.problems}
 	m.display = &display{journal: m.journal, problems: m.problems}
-	m.ending = &ending{journal: m.journal}
+	m.shutdown = &shutdown{journal: m.journal}
 	return m
 }
 
-// step is a part of the boot. If a vital step fails, the machine restarts.
+// step is one step of the boot. If a vital step fails, the machine reboots. If any other fails, its error is reported
+// as a problem and the boot continues.
 type step struct {
 	name  string
 	vital bool
@@ -51,9 +52,9 @@ func (m *machine) steps() []step {
 		{name: "root", vital: true, run: func(context.Context) error { return leaveRootfs() }},
 		{name: "mounts", vital: true, run: m.mount},
 		{name: "arguments", run: m.readArguments},
-		// A system on trial must be given up even if a later step hangs.
+		// Start this timer early, so that a new OS version is rolled back even if a later step hangs.
 		{name: "trial", run: m.watchTrial},
-		// Network cards inherit the defaults that exist when their drivers are loaded.
+		// Network interfaces inherit the defaults that are set when their drivers are loaded, so this comes first.
 		{name: "sysctls", run: func(context.Context) error { return errors.Join(setSysctls(), raiseLimits()) }},
 		{name: "modules", run: m.hardware.loadModules},
 		{name: "devices", run: makeDeviceFiles},
@@ -66,7 +67,7 @@ func (m *machine) steps() []step {
 		{name: "sources", run: m.fetch},
 		// Only now is it known whether the node file asks for encryption.
 		{name: "data", run: m.storage.createData},
-		{name: "firmware", run: m.storage.followBootEntry},
+		{name: "firmware", run: m.storage.updateBootEntry},
 		// These three need /var.
 		{name: "clock", run: restoreClock},
 		{name: "identity", run: m.net.identify},
@@ -82,24 +83,24 @@ func (m *machine) steps() []step {
 	}
 }
 
-// run boots the machine, waits for a request to end it, and ends it. It returns only if
-// that fails.
+// run boots the machine, waits for a request to reboot or power off, and carries that out. It returns only if that
+// fails.
 func run(ctx context.Context, version string) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	m := newMachine(version)
-	// The kernel drops signals to the first process that have no handler.
+	// Install the signal handlers first: the kernel drops signals to PID 1 that have no handler.
 	power := newPower()
 	defer func() {
-		// If the first process ends, the kernel panics.
+		// If PID 1 exits, the kernel panics. Reboot in an orderly way instead.
 		if p := recover(); p != nil {
 			m.journal.log("panic: %v\n%s", p, debug.Stack())
-			m.ending.restart(5 * time.Second)
+			m.shutdown.restart(5 * time.Second)
 		}
 	}()
 	m.runSteps(ctx, m.steps())
 	m.journal.mark("started")
-	m.shutDown(power.wait())
+	m.rebootOrPowerOff(power.wait())
 }
 
 func (m *machine) runSteps(ctx context.Context, steps []step) {
@@ -112,17 +113,24 @@ func (m *machine) runSteps(ctx context.Context, steps []step) {
 		m.journal.log("%s: %v", s.name, err)
 		m.problems.set(s.name, err.Error())
 		if s.vital {
-			m.ending.restart(10 * time.Second)
+			m.shutdown.restart(10 * time.Second)
 			return
 		}
 	}
 }
 
-// publishFindings keeps the node informed of what this process knows of the machine.
+// publishFindings writes what this process knows about the machine to a file that the node reads, and rewrites the
+// file whenever the problems change.
 func (m *machine) publishFindings(context.Context) error {
+	isLocked := m.storage.data.state == waitsForKey
 	f := initctl.Findings{
-		Disk: m.storage.diskName(), NoData: m.storage.noData, NodeFile: m.file.store.Path, Disks: m.storage.furtherDisks,
-		Encryption: m.storage.data.encryption(), Locked: m.storage.data.state == waitsForKey, New: m.storage.data.state == waitsForKey && m.storage.data.vault == nil,
+		Disk:       m.storage.diskName(),
+		NoData:     m.storage.noData,
+		NodeFile:   m.file.store.Path,
+		Disks:      m.storage.extraDisks,
+		Encryption: m.storage.data.encryption(),
+		Locked:     isLocked,
+		New:        isLocked && m.storage.data.vault == nil,
 	}
 	m.problems.publishTo(func(all []initctl.Problem) {
 		f.Problems = all
@@ -133,12 +141,12 @@ func (m *machine) publishFindings(context.Context) error {
 	return nil
 }
 
-// superviseMachine starts what runs beside the node: the screen, power buttons, the
-// guest agent, the watchdog and the clock. It also saves the kernel's reports of its last crash.
+// superviseMachine starts the background jobs that run alongside the node: the status screen, power buttons, the
+// guest agent, the watchdog, the clock and disk trimming. It also saves the kernel's reports of its last crash.
 func (m *machine) superviseMachine(ctx context.Context) error {
 	go m.hardware.onNewDevices(ctx, func() { m.hardware.watchButtons(ctx) }) // until the machine ends
 	go m.serveGuestAgent(ctx)
-	w := &watcher{request: m.requestStatus, first: func() {
+	w := &statusPoller{request: m.requestStatus, first: func() {
 		m.journal.mark("api")
 		go m.hardware.loadLateModules()
 	}}

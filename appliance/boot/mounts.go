@@ -38,28 +38,29 @@ type mount struct {
 	optional  bool // not every kernel has it
 }
 
-const safe = unix.MS_NOSUID | unix.MS_NODEV | unix.MS_NOEXEC
+// restrictedFlags are the mount flags for file systems that need no setuid programs, devices or executables.
+const restrictedFlags = unix.MS_NOSUID | unix.MS_NODEV | unix.MS_NOEXEC
 
 func mounts() []mount {
 	return []mount{
-		{dir: "/proc", kind: "proc", flags: safe},
-		{dir: "/sys", kind: "sysfs", flags: safe},
+		{dir: "/proc", kind: "proc", flags: restrictedFlags},
+		{dir: "/sys", kind: "sysfs", flags: restrictedFlags},
 		{dir: "/dev", kind: "devtmpfs", flags: unix.MS_NOSUID, options: "mode=0755"},
 		{dir: "/dev/pts", kind: "devpts", flags: unix.MS_NOSUID | unix.MS_NOEXEC, options: "mode=0620,ptmxmode=0666,gid=5"},
 		{dir: "/dev/shm", kind: "tmpfs", flags: unix.MS_NOSUID | unix.MS_NODEV, options: "mode=1777"},
-		{dir: "/dev/mqueue", kind: "mqueue", flags: safe, optional: true},
+		{dir: "/dev/mqueue", kind: "mqueue", flags: restrictedFlags, optional: true},
 		{dir: "/run", kind: "tmpfs", flags: unix.MS_NOSUID | unix.MS_NODEV, options: "mode=0755"},
 		{dir: "/tmp", kind: "tmpfs", flags: unix.MS_NOSUID | unix.MS_NODEV, options: "mode=1777"},
-		{dir: syspaths.CgroupRoot, kind: "cgroup2", flags: safe, options: "nsdelegate,memory_recursiveprot"},
-		{dir: "/sys/fs/bpf", kind: "bpf", flags: safe, options: "mode=0700", optional: true},
-		{dir: "/sys/kernel/security", kind: "securityfs", flags: safe, optional: true},
+		{dir: syspaths.CgroupRoot, kind: "cgroup2", flags: restrictedFlags, options: "nsdelegate,memory_recursiveprot"},
+		{dir: "/sys/fs/bpf", kind: "bpf", flags: restrictedFlags, options: "mode=0700", optional: true},
+		{dir: "/sys/kernel/security", kind: "securityfs", flags: restrictedFlags, optional: true},
 	}
 }
 
 // mount mounts the usual file systems and a writable /etc.
 func (m *machine) mount(context.Context) error {
 	for _, fs := range mounts() {
-		// This fails in /sys if the kernel lacks the file system; then the mount fails, too.
+		// This fails in /sys if the kernel does not have the file system; then the mount fails, too.
 		_ = os.MkdirAll(fs.dir, 0o755)
 		if err := unix.Mount(fs.kind, fs.dir, fs.kind, fs.flags, fs.options); err != nil && !fs.optional {
 			return fmt.Errorf("mount %s: %w", fs.dir, err)
@@ -103,8 +104,8 @@ func makeDevLinks() error {
 	return errors.Join(errs...)
 }
 
-// writableEtc copies the image's /etc into memory. The files beside the node file are
-// copied there too, so it has room for more than a few megabytes.
+// writableEtc replaces the image's /etc with a copy on a tmpfs, so that it stays writable when the root becomes
+// read-only. The files that accompany the node file are copied there too, which is why it is as large as 64 MiB.
 func writableEtc() error {
 	const dir = "/run/etc"
 	if err := os.MkdirAll(dir, 0o755); err != nil {

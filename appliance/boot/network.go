@@ -14,11 +14,12 @@ import (
 	"skep/appliance/boot/netsetup"
 )
 
-// networkTimeout is how long the start waits for addresses. A card that has none by then gets it
-// later.
+// networkTimeout is how long the boot waits for addresses. An interface that has none by then keeps trying in the
+// background.
 const networkTimeout = 10 * time.Second
 
-// networking makes the cards and the host name follow the settings.
+// networking applies the network settings and the host name, first from the node file at boot, and then whenever the
+// node sends changes. Package netsetup configures the interfaces.
 type networking struct {
 	journal  *journal
 	problems *problems
@@ -28,11 +29,11 @@ type networking struct {
 
 	mu       sync.Mutex // guards what follows
 	settings initctl.Settings
-	guarded  bool   // containers are kept from the metadata service
-	id       string // 32 hexadecimal digits
+	guarded  bool   // containers are blocked from the cloud's metadata service
+	id       string // the machine ID: 32 hexadecimal digits
 }
 
-// connect begins to configure all cards, and from then on new ones. It does not wait for them.
+// connect starts to configure all interfaces, including those that appear later. It does not wait for addresses.
 func (n *networking) connect(ctx context.Context) error {
 	n.network = netsetup.New(netsetup.Config{ResolvConf: "/etc/resolv.conf", Log: n.journal.log, Problem: n.problems.set})
 	lo, err := netlink.LinkByName("lo")
@@ -42,7 +43,7 @@ func (n *networking) connect(ctx context.Context) error {
 	if err != nil {
 		err = fmt.Errorf("loopback: %w", err)
 	}
-	err = errors.Join(err, n.follow(n.file.settingsOfFile()))
+	err = errors.Join(err, n.apply(n.file.settingsOfFile()))
 	go func() { // until the machine ends
 		if err := n.network.Run(ctx); err != nil && ctx.Err() == nil {
 			n.problems.set("network", err.Error())
@@ -52,7 +53,7 @@ func (n *networking) connect(ctx context.Context) error {
 	return err
 }
 
-// awaitNetwork waits until the cards have their addresses, but not for long.
+// awaitNetwork waits until the interfaces have their addresses, for at most networkTimeout.
 func (n *networking) awaitNetwork(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, networkTimeout)
 	defer cancel()
@@ -61,33 +62,35 @@ func (n *networking) awaitNetwork(ctx context.Context) {
 	}
 }
 
-// awaitAddresses comes before the node, which chooses its address and reads its name when it starts.
+// awaitAddresses waits for the network before the node starts, because the node chooses its address and reads the
+// host name only at startup.
 func (n *networking) awaitAddresses(ctx context.Context) error {
 	n.awaitNetwork(ctx)
-	go n.takeLateName(ctx) // until DHCP has sent a name
+	go n.applyLateHostname(ctx) // until DHCP has sent a name
 	if len(netsetup.PhysicalCards()) == 0 {
 		return errors.New("this machine has no network interface, or none that the OS image has a driver for")
 	}
-	return n.follow(n.file.settingsOfFile())
+	return n.apply(n.file.settingsOfFile())
 }
 
-// takeLateName gives the machine the name from a DHCP server that answers after the start. The node
-// then restarts with it, if it is another one.
-func (n *networking) takeLateName(ctx context.Context) {
+// applyLateHostname sets the host name from a DHCP server that responds only after the boot. If that changes the
+// name, the node restarts to use it.
+func (n *networking) applyLateHostname(ctx context.Context) {
 	if n.network.AwaitHostname(ctx) != nil {
 		return
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if err := n.nameLocked(); err != nil {
+	if err := n.setHostnameLocked(); err != nil {
 		n.journal.log("host name: %v", err)
 	}
 }
 
 func (nf *nodeFile) settingsOfFile() initctl.Settings { return initctl.SettingsOf(nf.cfg) }
 
-// follow puts settings into effect. The node sends them whenever its file changes.
-func (n *networking) follow(s initctl.Settings) error {
+// apply puts settings into effect. The node sends them whenever its node file changes. Where they specify no host
+// name or interfaces, those from the cloud or hypervisor are used.
+func (n *networking) apply(s initctl.Settings) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.settings = s
@@ -98,19 +101,21 @@ func (n *networking) follow(s initctl.Settings) error {
 	}
 	n.network.Set(network, name)
 	var err error
-	// A metadata service that has the node file would give its join token to any container.
+	// If the node file came from a metadata service, any container could read its join token there. Block that,
+	// unless the node file allows it.
 	if guard := n.file.origin.Cloud && !s.Metadata.Containers; guard != n.guarded {
 		if err = n.file.cloud.Guard(guard); err == nil {
 			n.guarded = guard
 		}
 	}
-	return errors.Join(err, n.nameLocked())
+	return errors.Join(err, n.setHostnameLocked())
 }
 
-// reconfigure waits for addresses if the network changes, because the node then chooses its own.
+// reconfigure applies changed settings. If the interfaces change, it waits for their addresses, because the node
+// chooses its own address right afterwards.
 func (n *networking) reconfigure(ctx context.Context, s initctl.Settings) error {
 	before := n.currentSettings()
-	err := n.follow(s)
+	err := n.apply(s)
 	if !s.SameInterfaces(before) {
 		n.awaitNetwork(ctx)
 	}

@@ -19,11 +19,16 @@ import (
 	"skep/store/plaintext"
 )
 
+// The node file is the node's configuration. On the OS image it is stored on the partition SWARM-CONFIG. An operator
+// can put it there directly. Otherwise it is copied there from a "source", such as QEMU's fw_cfg, the ISO, a
+// cloud-init drive or a metadata service (sources.go). What a source provides is its "offer", and the "origin"
+// records which source the stored file came from. Package seed has the rules for choosing.
+
 const (
 	// nodeFilePath is a link to the node file.
 	nodeFilePath = "/etc/swarm.yaml"
-	// formerGood is where versions without a history kept the last good node file.
-	formerGood = stateDir + "/swarm.yaml"
+	// legacyLastGood is where older versions, which had no history of the node file, kept the last one that worked.
+	legacyLastGood = stateDir + "/swarm.yaml"
 	// maxCopied limits the files of a source that are copied to SWARM-CONFIG, in bytes.
 	maxCopied = 4 << 20
 )
@@ -39,7 +44,7 @@ type nodeFile struct {
 	cloud  seed.Cloud
 	offers []seed.Offer // of the sources that have answered
 	origin seed.Origin
-	// expectsFile is set if the server that should have the node file does not answer.
+	// expectsFile is set if there is no node file yet, and the server that should provide it does not respond.
 	expectsFile bool
 	// withoutFile is set if cfg has only defaults, because there is no usable file.
 	withoutFile bool
@@ -57,9 +62,9 @@ func (m *machine) configure(ctx context.Context) error {
 	m.file.store = nodefile.OnImage(filepath.Join(initctl.ConfigDir, cmp.Or(name, "swarm.yaml")))
 	m.file.origin = seed.ReadOrigin(initctl.ConfigDir)
 	// Finish completes a change of the node file that a power cut has interrupted.
-	err = errors.Join(mountErr, err, os.Symlink(m.file.store.Path, nodeFilePath), putBeside(own.Files, true), m.file.store.Finish())
+	err = errors.Join(mountErr, err, os.Symlink(m.file.store.Path, nodeFilePath), writeExtraFiles(own.Files, true), m.file.store.Finish())
 	offers := m.file.localOffers(ctx)
-	err = errors.Join(err, m.file.migrate(formerGood, offers), m.file.accept(offers))
+	err = errors.Join(err, m.file.migrate(legacyLastGood, offers), m.file.accept(offers))
 	m.file.chooseConfig()
 	return err
 }
@@ -72,12 +77,12 @@ func (st *storage) mountConfig() (err error) {
 	}
 	if st.disk != nil {
 		device := st.disk.device(st.disk.table.Find(configPartition).Number)
-		if err = unix.Mount(device, dir, "vfat", safe|unix.MS_RDONLY, "umask=0077,utf8"); err == nil {
+		if err = unix.Mount(device, dir, "vfat", restrictedFlags|unix.MS_RDONLY, "umask=0077,utf8"); err == nil {
 			return nil
 		}
 		err = fmt.Errorf("mount %s (%s): %w; changes to the node file will be lost at the next reboot", device, configPartition, err)
 	}
-	return errors.Join(err, unix.Mount("tmpfs", dir, "tmpfs", safe|unix.MS_RDONLY, "mode=0700,size=16m"))
+	return errors.Join(err, unix.Mount("tmpfs", dir, "tmpfs", restrictedFlags|unix.MS_RDONLY, "mode=0700,size=16m"))
 }
 
 // hasFile reports whether SWARM-CONFIG has a node file. One that cannot be read counts, so that no
@@ -90,15 +95,15 @@ func (nf *nodeFile) hasFile() bool {
 	return !config.IsEmpty(text)
 }
 
-// migrate keeps the node file of a machine that comes from a version without a history. That version
-// had its last good file on the data partition, and preferred fw_cfg to SWARM-CONFIG.
+// migrate carries the last good node file over from an older version that had no history. That version kept it on the
+// data partition, and preferred fw_cfg to SWARM-CONFIG.
 func (nf *nodeFile) migrate(good string, offers []seed.Offer) error {
 	former, err := config.ReadText(good)
 	hadFile := err == nil && !config.IsEmpty(former)
 	if !hadFile || !nf.store.IsNew() {
 		return nil // there is nothing to keep
 	}
-	// If that file came from fw_cfg, the machine goes on following fw_cfg.
+	// If that file came from fw_cfg, record fw_cfg as its origin, so that later changes there still apply.
 	firmwareOffers := len(offers) > 0 && offers[0].Source == seed.FirmwareSource
 	if firmwareOffers && bytes.Equal(plaintext.Normalize(offers[0].NodeFile), former) {
 		nf.origin.Source = offers[0].Source
@@ -106,8 +111,8 @@ func (nf *nodeFile) migrate(good string, offers []seed.Offer) error {
 	return nf.store.MarkGood(former)
 }
 
-// accept adds the offers of further sources, and copies the node file of the one that [seed.Origin.Next]
-// chooses. It stores the new origin only after the copy, so that an interrupted copy is repeated.
+// accept adds new offers, and copies the node file from the one that [seed.Origin.Next] chooses, if any. It stores
+// the new origin only after the copy, so that an interrupted copy is repeated at the next boot.
 func (nf *nodeFile) accept(offers []seed.Offer) (err error) {
 	nf.offers = append(nf.offers, offers...)
 	next, take := nf.origin.Next(nf.hasFile(), nf.offers)
@@ -116,8 +121,8 @@ func (nf *nodeFile) accept(offers []seed.Offer) (err error) {
 		err = nf.copyNodeFile(take.Seed)
 	}
 	if err != nil {
-		// The partition still has the former file. With the new digest, the next call would
-		// take the copy for done, and could store that.
+		// The copy failed, so the partition still has the old file. Forget the new digest, or the next call would
+		// consider the copy done, and could store that on disk.
 		next.Digest = ""
 		next.Text = nf.origin.Text
 	}
@@ -127,19 +132,21 @@ func (nf *nodeFile) accept(offers []seed.Offer) (err error) {
 	nf.origin = next
 	for _, s := range offers {
 		isOrigin := s.Source == next.Source
-		// Files of fw_cfg also serve a node file from another source, and replace those beside it.
+		// Files from fw_cfg are used even if the node file came from another source, and take precedence over that
+		// source's.
 		overrides := s.Source == seed.FirmwareSource && !isOrigin
 		if isOrigin || overrides {
 			// The origin's files replace the present ones only with a new node file: an operator may
 			// have changed them since.
-			err = errors.Join(err, putBeside(s.Files, overrides || take != nil))
+			err = errors.Join(err, writeExtraFiles(s.Files, overrides || take != nil))
 		}
 	}
 	return err
 }
 
-// copyNodeFile copies a source's node file to SWARM-CONFIG, and its files if they are small. The
-// origin is noted first: otherwise a power cut would make the copy count as the operator's own.
+// copyNodeFile copies a source's node file to SWARM-CONFIG, with as many of its accompanying files as fit. It records
+// the source first. Otherwise, after a power cut, the copy would look like a file that the operator put there, which
+// no source may update.
 func (nf *nodeFile) copyNodeFile(s seed.Seed) error {
 	files := map[string][]byte{}
 	size := 0
@@ -161,8 +168,9 @@ func (nf *nodeFile) copyNodeFile(s seed.Seed) error {
 	return nf.store.Replace(nf.origin.Renewed(present, s.NodeFile), files, s.Source)
 }
 
-// putBeside writes files to the directory in which the node file names them.
-func putBeside(files map[string][]byte, replace bool) (err error) {
+// writeExtraFiles writes the files that accompany the node file, such as certificates, to the directory where the
+// node file refers to them. It overwrites existing ones only if replace is set.
+func writeExtraFiles(files map[string][]byte, replace bool) (err error) {
 	for name, content := range files {
 		path := filepath.Join(config.FilesDir, name)
 		if _, statErr := os.Stat(path); replace || statErr != nil {
@@ -172,7 +180,8 @@ func putBeside(files map[string][]byte, replace bool) (err error) {
 	return err
 }
 
-// usableText returns the node file, or else the last good one and what is wrong. The text parses.
+// usableText returns the node file. If that is unreadable or invalid, it returns the last good one together with the
+// error. The returned text always parses, but may be empty.
 func (nf *nodeFile) usableText() ([]byte, error) {
 	text, err := nf.store.Read()
 	if errors.Is(err, os.ErrNotExist) {
@@ -187,8 +196,8 @@ func (nf *nodeFile) usableText() ([]byte, error) {
 	return text, err
 }
 
-// chooseConfig sets the configuration that the machine starts with. The node makes the same choice,
-// and reports it.
+// chooseConfig sets the configuration that the machine boots with. It only logs an invalid file, because the node
+// makes the same choice and reports the problem.
 func (nf *nodeFile) chooseConfig() {
 	text, err := nf.usableText()
 	if err != nil {

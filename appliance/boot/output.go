@@ -16,7 +16,7 @@ import (
 	"skep/admin/osimage"
 )
 
-// keptLines is how many lines of the node's output a report of its crash has.
+// keptLines is the number of lines of the node's output that a crash report contains.
 const keptLines = 500
 
 // tail holds the last lines of the node's output.
@@ -50,9 +50,9 @@ type display struct {
 	drawn    string // what the screen shows
 }
 
-// relayOutput returns a file for the node's output. The output goes to the serial console
-// and to the disk, and its end is kept for reports. The node never waits for them: a
-// slow console or disk misses lines.
+// relayOutput returns a pipe to use as the node's stdout and stderr. Each line goes to the serial console and to the
+// log on disk, and the last ones are kept for crash reports. The node never blocks on its output: if the console or
+// disk is slow, lines are dropped.
 func (d *display) relayOutput() (*os.File, error) {
 	r, w, err := os.Pipe()
 	if err != nil {
@@ -105,8 +105,8 @@ func (d *display) writeLog() func(string) {
 	}
 }
 
-// nodeEnded reports that the node ended by itself, and saves the end of its output.
-func (d *display) nodeEnded(ctx context.Context, why string, ran time.Duration) {
+// nodeExited reports that the node exited unexpectedly, and saves its last output as a crash report.
+func (d *display) nodeExited(ctx context.Context, why string, ran time.Duration) {
 	last := d.tail.last(1)
 	d.journal.log("the node exited: %s, after %v; restarting it", why, ran.Round(time.Second))
 	text := "exited: " + why
@@ -148,7 +148,7 @@ func (d *display) saveKernelCrashes() error {
 	if _, err := os.Stat(pstore); err != nil {
 		return nil //nolint:nilerr // the kernel has no such store
 	}
-	if err := unix.Mount("pstore", pstore, "pstore", safe, ""); err != nil {
+	if err := unix.Mount("pstore", pstore, "pstore", restrictedFlags, ""); err != nil {
 		return fmt.Errorf("mount %s: %w", pstore, err)
 	}
 	n, err := saveCrashes(pstore)

@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// action is how the machine's run ends.
+// action is what happens at the end of a shutdown.
 type action string
 
 const (
@@ -19,8 +19,8 @@ const (
 	powerOff action = "power off"
 )
 
-// power receives the requests to end the machine: SIGTERM and SIGINT (the node, and
-// ctrl-alt-del) restart it, SIGPWR, SIGUSR1 and SIGUSR2 power it off.
+// power receives shutdown requests as signals. SIGTERM (from the node) and SIGINT (Ctrl-Alt-Del) reboot the machine.
+// SIGPWR, SIGUSR1 and SIGUSR2 power it off.
 type power struct{ signals chan os.Signal }
 
 func newPower() *power {
@@ -39,12 +39,12 @@ func (p *power) wait() action {
 	return powerOff
 }
 
-// requestEnd sends this process a signal, which ends the machine's run.
-func requestEnd(s unix.Signal) { _ = unix.Kill(os.Getpid(), s) }
+// requestShutdown starts a shutdown by sending this process one of the signals that [power] handles.
+func requestShutdown(s unix.Signal) { _ = unix.Kill(os.Getpid(), s) }
 
-// askFirst asks the first process for an action from another process, and returns an exit status.
-func askFirst(a action, s unix.Signal) int {
-	_, _ = fmt.Fprintln(os.Stdout, "The machine will stop its containers and", a) // the kernel gives it no output
+// signalInit implements /sbin/reboot and /sbin/poweroff: it sends s to the init process, and returns an exit status.
+func signalInit(a action, s unix.Signal) int {
+	_, _ = fmt.Fprintln(os.Stdout, "The machine will stop its containers and", a) // there is no stdout if the kernel started us
 	if err := unix.Kill(1, s); err != nil {
 		fmt.Fprintln(os.Stderr, "signal the init process:", err)
 		return 1
@@ -53,7 +53,7 @@ func askFirst(a action, s unix.Signal) int {
 }
 
 const (
-	// inputEvent is the size of an event: the time (two words), type, code and value.
+	// inputEvent is the size of the kernel's struct input_event: the time (two words), type, code and value.
 	inputEvent = 24
 	keyEvent   = 1
 	powerKey   = 116
@@ -83,7 +83,7 @@ func (hw *hardware) watchButtons(ctx context.Context) {
 				}
 				if pressed(b) {
 					hw.journal.log("the power button was pressed")
-					requestEnd(unix.SIGPWR)
+					requestShutdown(unix.SIGPWR)
 				}
 			}
 		}()

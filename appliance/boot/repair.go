@@ -14,16 +14,16 @@ import (
 // dataFlags are the options of file systems that keep data.
 const dataFlags = unix.MS_NOATIME | unix.MS_NODEV
 
-// mountChecked mounts an ext4 file system. If the kernel has noted errors in the file
-// system or refuses it, e2fsck first makes the repairs that need no decision.
+// mountChecked mounts an ext4 file system. If the kernel has recorded errors in it or refuses to mount it, e2fsck
+// first makes the repairs that are safe without a person.
 func (st *storage) mountChecked(ctx context.Context, device, dir string) error {
 	mount := func() error { return unix.Mount(device, dir, "ext4", dataFlags, "") }
 	if !hasErrors(device) && mount() == nil {
 		return nil
 	}
 	st.journal.log("data: checking %s", device)
-	said, err := repair(ctx, "/sbin/e2fsck", device)
-	st.journal.log("%s", said)
+	output, err := repair(ctx, "/sbin/e2fsck", device)
+	st.journal.log("%s", output)
 	if err == nil {
 		err = mount()
 	}
@@ -42,9 +42,9 @@ func hasErrors(device string) bool {
 	return blockdev.Ext4HasErrors(f)
 }
 
-// repair runs e2fsck in its automatic mode, which stops before a change that could lose data.
-// It may wait for its child, because the supervisor waits for none meanwhile.
-func repair(ctx context.Context, e2fsck, device string) (said string, err error) {
+// repair runs e2fsck in its automatic ("preen") mode, which stops before any change that could lose data. Using
+// os/exec is safe here, because the supervisor is not reaping children while disks are being mounted.
+func repair(ctx context.Context, e2fsck, device string) (output string, err error) {
 	c := exec.CommandContext(ctx, e2fsck, "-f", "-p", device)
 	out, err := c.CombinedOutput()
 	const corrected = 1 | 2 // the bits of its exit status that mean success

@@ -39,20 +39,20 @@ func TestMayFormat_NeverAPartitionThatWasUsed(t *testing.T) {
 	}
 }
 
-func TestStartedFrom_TakesTheDiskThatTheBootLoaderNames(t *testing.T) {
+func TestFilterByESP_TakesTheDiskThatTheBootLoaderNames(t *testing.T) {
 	disks := func() (all []*disk) {
 		for _, name := range []string{"vda", "vdb"} {
 			all = append(all, &disk{name: name, table: &gpt.Table{Partitions: []gpt.Partition{{Name: gpt.ESPName, ID: gpt.NamedGUID(name)}}}})
 		}
 		return all
 	}
-	if got := startedFrom(disks(), gpt.NamedGUID("vdb").String()); len(got) != 1 || got[0].name != "vdb" {
+	if got := filterByESP(disks(), gpt.NamedGUID("vdb").String()); len(got) != 1 || got[0].name != "vdb" {
 		t.Errorf("got %v; want vdb", got)
 	}
-	if got := startedFrom(disks(), gpt.NamedGUID("late").String()); len(got) != 0 {
+	if got := filterByESP(disks(), gpt.NamedGUID("late").String()); len(got) != 0 {
 		t.Errorf("got %v before the disk has appeared", got)
 	}
-	if got := startedFrom(disks(), ""); len(got) != 2 {
+	if got := filterByESP(disks(), ""); len(got) != 2 {
 		t.Errorf("got %v; want both", got)
 	}
 }

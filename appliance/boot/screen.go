@@ -12,9 +12,13 @@ import (
 	"skep/store/pace"
 )
 
+// The OS image has no login prompt. Its console shows a status screen instead, which this file keeps up to date.
+// status.go has the screen's content.
+
 // serial is the set of serial consoles.
 type serial struct{ lines []*os.File }
 
+// openSerial opens the kernel's active consoles, except for virtual terminals such as tty0.
 func openSerial() (s serial) {
 	active, _ := os.ReadFile("/sys/class/tty/console/active")
 	for name := range strings.FieldsSeq(string(active)) {
@@ -34,15 +38,14 @@ func (s serial) print(text string) {
 	}
 }
 
-// draw clears the screen and shows a status there. Serial consoles get the status as
-// further lines.
+// draw clears the screen and shows s, if it has changed. On serial consoles it appends the status instead.
 func (d *display) draw(s status) {
 	s.problems = append(d.problems.list(), s.problems...)
 	text := s.text()
 	if text == d.drawn {
 		return
 	}
-	if d.drawn == "" { // from now on the kernel prints only errors here
+	if d.drawn == "" { // first call: from now on the kernel prints only errors, which keeps the screen readable
 		_ = os.WriteFile("/proc/sys/kernel/printk", []byte("4"), 0)
 		d.journal.copyTo(d.serial.print)
 	}
@@ -55,27 +58,26 @@ func (d *display) draw(s status) {
 	}
 }
 
-// watcher requests the node's status every few seconds.
-type watcher struct {
+// statusPoller requests the node's status every few seconds, for the screen and the watchdog.
+type statusPoller struct {
 	request func(context.Context) (status, error)
-	// first is called at the node's first answer.
+	// first is called when the node responds for the first time.
 	first func()
-	// answered is the time of the node's last answer, for the watchdog. It is zero if
-	// the node never answered.
-	answered atomicTime
+	// lastResponse is the time of the node's last response, or zero if it has never responded.
+	lastResponse atomicTime
 }
 
-func (w *watcher) run(ctx context.Context, draw func(status)) {
+func (w *statusPoller) run(ctx context.Context, draw func(status)) {
 	for {
 		s, err := w.request(ctx)
 		pause := 3 * time.Second
 		switch {
 		case err == nil:
-			if w.answered.get().IsZero() {
+			if w.lastResponse.get().IsZero() {
 				w.first()
 			}
-			w.answered.set(time.Now())
-		case w.answered.get().IsZero():
+			w.lastResponse.set(time.Now())
+		case w.lastResponse.get().IsZero():
 			pause = 200 * time.Millisecond
 		}
 		draw(s)

@@ -17,78 +17,79 @@ import (
 )
 
 const (
-	// nodeTimeout is how long the node may take to end while no container runs.
+	// nodeTimeout is how long the node may take to exit once no container is running.
 	nodeTimeout = 45 * time.Second
 	// processTimeout is how long all other processes may take after SIGTERM.
 	processTimeout = 10 * time.Second
-	// flushTimeout is how long the machine's own disks may take to write what is in memory. It is long,
-	// because the rest is lost, and a disk that works may have gigabytes to write.
+	// flushTimeout is how long the machine's own disks may take to write their cached data. It is long, because
+	// unwritten data is lost, and a healthy disk may have gigabytes to write.
 	flushTimeout = 5 * time.Minute
 	// stepTimeout is how long each of the other steps of a shutdown may take.
 	stepTimeout = 20 * time.Second
 )
 
-// endStep is a step of a shutdown. A dead file server or disk blocks system calls for ever, and nothing
-// interrupts them. A step that is not done in time is therefore left behind, and ends with the machine.
-type endStep struct {
+// shutdownStep is one step of a shutdown. A dead file server or disk can block a system call forever, and nothing can
+// interrupt it. A step that does not finish in time is therefore left running, and the shutdown continues.
+type shutdownStep struct {
 	name    string
 	timeout time.Duration
 	run     func() error
 }
 
-// shutDown ends the node and all other processes, unmounts the disks, and ends the machine.
-func (m *machine) shutDown(a action) {
+// rebootOrPowerOff stops the node and all other processes, unmounts the disks, and reboots or powers off.
+func (m *machine) rebootOrPowerOff(a action) {
 	if err := initctl.NoteEnding(a == powerOff); err != nil {
-		m.ending.logEnd("%s: %v", a, err)
+		m.shutdown.log("%s: %v", a, err)
 	}
-	m.ending.runEndSteps(a, []endStep{
+	m.shutdown.runSteps(a, []shutdownStep{
 		{name: "stop the node", timeout: initctl.LongestGrace + nodeTimeout + stepTimeout, run: m.stopNode},
-		{name: "stop all processes", timeout: stepTimeout, run: endProcesses},
+		{name: "stop all processes", timeout: stepTimeout, run: stopProcesses},
 		{name: "save the time", timeout: time.Second, run: saveClock},
-		// The disks come first, because sync(2) gets no further than the first dead server.
+		// Flush the local disks first, because sync(2) blocks at the first dead file server.
 		{name: "flush the disks", timeout: flushTimeout, run: func() error { return flush(dataMounts()) }},
 		{name: "flush other file systems", timeout: stepTimeout, run: flushAll},
 		{name: "unmount /var", timeout: stepTimeout, run: unmountData},
 		{name: "remount remaining file systems read-only", timeout: stepTimeout, run: func() error { return remountReadOnly(dataMounts()) }},
 	})
-	m.ending.end(a)
+	m.shutdown.finish(a)
 }
 
-// ending ends the machine within deadlines that the watchdog enforces.
-type ending struct {
-	journal *journal
-	endBy   atomicTime // when a shutdown must have reached its next step; zero before one
+// shutdown reboots or powers off the machine. It publishes a deadline for each step, so that the watchdog can reset
+// the machine if the shutdown itself hangs.
+type shutdown struct {
+	journal  *journal
+	deadline atomicTime // when the current step must be over; zero if no shutdown is in progress
 }
 
-// restart restarts the machine after an error that leaves no other choice. The next
-// start may work, or the boot loader may choose the other slot.
-func (e *ending) restart(delay time.Duration) {
-	e.journal.log("rebooting in %v", delay)
+// restart reboots after a fatal error, without the usual shutdown steps. The next boot may succeed, or the boot
+// loader may fall back to the previous OS version.
+func (sd *shutdown) restart(delay time.Duration) {
+	sd.journal.log("rebooting in %v", delay)
 	<-time.After(delay)
-	_ = within(stepTimeout, flushAll)
-	e.end(reboot)
+	_ = withTimeout(stepTimeout, flushAll)
+	sd.finish(reboot)
 }
 
-func (e *ending) runEndSteps(a action, steps []endStep) {
+func (sd *shutdown) runSteps(a action, steps []shutdownStep) {
 	for _, s := range steps {
-		e.endBy.set(time.Now().Add(s.timeout + stepTimeout))
-		e.logEnd("%s: %s", a, s.name)
-		if err := within(s.timeout, s.run); err != nil {
-			e.logEnd("%s: %s: %v", a, s.name, err)
+		sd.deadline.set(time.Now().Add(s.timeout + stepTimeout))
+		sd.log("%s: %s", a, s.name)
+		if err := withTimeout(s.timeout, s.run); err != nil {
+			sd.log("%s: %s: %v", a, s.name, err)
 		}
 	}
 }
 
-// logEnd logs during a shutdown. The journal also writes to serial consoles, which may hang.
-func (e *ending) logEnd(format string, args ...any) {
-	_ = within(time.Second, func() error {
-		e.journal.log(format, args...)
+// log writes to the journal with a timeout, because the journal also writes to serial consoles, which may hang.
+func (sd *shutdown) log(format string, args ...any) {
+	_ = withTimeout(time.Second, func() error {
+		sd.journal.log(format, args...)
 		return nil
 	})
 }
 
-// within waits for f no longer than a timeout.
-func within(timeout time.Duration, f func() error) error {
+// withTimeout runs f, and stops waiting for it after timeout. f keeps running in that case.
+func withTimeout(timeout time.Duration, f func() error) error {
 	done := make(chan error, 1)
 	go func() { done <- f() }() // until the machine ends at the latest
 	select {
@@ -99,10 +100,10 @@ func within(timeout time.Duration, f func() error) error {
 	}
 }
 
-// end restarts the machine or switches it off. If a driver hangs in that, only the watchdog can help.
-func (e *ending) end(a action) {
-	e.endBy.set(time.Now().Add(time.Minute))
-	e.logEnd("%s", a)
+// finish reboots or powers off. If a driver hangs during that, only the watchdog can help.
+func (sd *shutdown) finish(a action) {
+	sd.deadline.set(time.Now().Add(time.Minute))
+	sd.log("%s", a)
 	command := unix.LINUX_REBOOT_CMD_RESTART
 	if a == powerOff {
 		command = unix.LINUX_REBOOT_CMD_POWER_OFF
@@ -119,7 +120,7 @@ func (m *machine) stopNode() error {
 	return m.child.stop(func() bool { return initctl.HandsOver() || containersRun(os.DirFS("/proc")) })
 }
 
-func endProcesses() error {
+func stopProcesses() error {
 	_ = unix.Kill(-1, unix.SIGTERM)
 	if reapAll(processTimeout) {
 		return nil
@@ -131,7 +132,7 @@ func endProcesses() error {
 	return errors.New("some processes are stuck in the kernel")
 }
 
-// flush writes file systems to their disks, side by side, so that one that hangs keeps no other from it.
+// flush syncs file systems concurrently, so that one that hangs does not hold up the others.
 func flush(dirs []string) error {
 	var all errgroup.Group
 	for _, dir := range dirs {
@@ -151,7 +152,7 @@ func flushAll() error {
 	return nil
 }
 
-// remountReadOnly leaves file systems as clean as an unmount does.
+// remountReadOnly is for file systems that could not be unmounted. It leaves them as clean as an unmount would.
 func remountReadOnly(dirs []string) (err error) {
 	for _, dir := range dirs {
 		err = errors.Join(err, os.NewSyscallError("remount "+dir, unix.Mount("", dir, "", unix.MS_REMOUNT|unix.MS_RDONLY, "")))
@@ -159,10 +160,10 @@ func remountReadOnly(dirs []string) (err error) {
 	return err
 }
 
-// awaitEnd waits for the node to end, and reports whether it did in time. The node first stops its
-// containers, which have their own grace periods. So nodeTimeout counts only from when busy last reported
-// that some still run.
-func awaitEnd(ended <-chan struct{}, busy func() bool) bool {
+// awaitNodeExit waits for the node to exit, and reports whether it did so in time. The node first stops its
+// containers, which have their own grace periods. So nodeTimeout counts from the last time that busy returned true,
+// though busy is consulted for at most [initctl.LongestGrace].
+func awaitNodeExit(ended <-chan struct{}, busy func() bool) bool {
 	began := time.Now()
 	for lastBusy := began; time.Since(lastBusy) < nodeTimeout; {
 		select {
@@ -182,13 +183,12 @@ func containersRun(proc fs.FS) bool {
 	ofContainer := regexp.MustCompile(`/[0-9a-f]{64}\b`)
 	all, _ := fs.Glob(proc, "[0-9]*/cgroup") // the pattern is valid
 	return slices.ContainsFunc(all, func(name string) bool {
-		cgroup, _ := fs.ReadFile(proc, name) // then it has just ended
+		cgroup, _ := fs.ReadFile(proc, name) // fails if the process has just exited
 		return ofContainer.Match(cgroup)
 	})
 }
 
-// reapAll waits until there are no other processes, and reports whether that came true in
-// time.
+// reapAll reaps children until none are left, and reports whether that happened within timeout.
 func reapAll(timeout time.Duration) bool {
 	for end := time.Now().Add(timeout); time.Now().Before(end); {
 		pid, err := unix.Wait4(-1, nil, unix.WNOHANG, nil)

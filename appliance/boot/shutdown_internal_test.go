@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-func TestAwaitEnd_WaitsWhileContainersStop(t *testing.T) {
+func TestAwaitNodeExit_WaitsWhileContainersStop(t *testing.T) {
 	const never = 24 * time.Hour
 	for name, c := range map[string]struct {
 		busy, ends, want time.Duration
@@ -23,7 +23,7 @@ func TestAwaitEnd_WaitsWhileContainersStop(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			began, done := time.Now(), make(chan struct{})
 			defer time.AfterFunc(c.ends, func() { close(done) }).Stop()
-			ended := awaitEnd(done, func() bool { return time.Since(began) < c.busy })
+			ended := awaitNodeExit(done, func() bool { return time.Since(began) < c.busy })
 			if took := time.Since(began); ended != c.ended || (took-c.want).Abs() > time.Second {
 				t.Errorf("%s: ended: %v after %v; want %v", name, ended, took, c.want)
 			}
@@ -41,11 +41,11 @@ func TestContainersRun_WhereverTheirCgroupsAre(t *testing.T) {
 	}
 }
 
-func TestRunEndSteps_LeavesAStepThatHangsBehind(t *testing.T) {
+func TestRunSteps_LeavesAStepThatHangsBehind(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m, began := &ending{journal: &journal{}}, time.Now()
+		m, began := &shutdown{journal: &journal{}}, time.Now()
 		var reached time.Duration
-		m.runEndSteps(reboot, []endStep{
+		m.runSteps(reboot, []shutdownStep{
 			{name: "hang", timeout: 10 * time.Minute, run: func() error {
 				<-t.Context().Done()
 				return nil
@@ -58,11 +58,11 @@ func TestRunEndSteps_LeavesAStepThatHangsBehind(t *testing.T) {
 		if reached != 10*time.Minute {
 			t.Errorf("the second step began after %v", reached)
 		}
-		if err := checkAlive(began, m.endBy.get(), false); err != nil {
+		if err := checkAlive(began, m.deadline.get(), false); err != nil {
 			t.Errorf("the watchdog cuts a shutdown short: %v", err)
 		}
 		time.Sleep(time.Minute)
-		if checkAlive(began, m.endBy.get(), true) == nil {
+		if checkAlive(began, m.deadline.get(), true) == nil {
 			t.Error("the watchdog is fed although the shutdown gets no further")
 		}
 	})

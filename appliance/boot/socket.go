@@ -7,12 +7,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// dockerSocket is where clients of Docker look for the API, by way of /var/run.
+// dockerSocket is where Docker clients look for the API (/var/run is a link to /run).
 const dockerSocket = "/run/docker.sock"
 
-// listenDocker returns a socket that listens at [dockerSocket]. The node answers there,
-// but this process owns the socket: containers mount it, and it has to stay the same
-// when the node is started again. Requests that arrive meanwhile wait.
+// listenDocker returns a socket that listens at [dockerSocket]. The node serves the API on it, but the init process
+// owns it: containers bind-mount the socket, so it must stay the same when the node restarts. Requests that arrive
+// during a restart wait.
 func listenDocker() (*os.File, error) {
 	fd, err := unix.Socket(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
 	if err != nil {

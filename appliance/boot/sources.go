@@ -19,14 +19,18 @@ import (
 	"skep/store/pace"
 )
 
+// This file asks the sources of a node file, in order of precedence. Local sources (fw_cfg, the ISO, a cloud-init
+// drive) are read before the network is up. Remote ones (VMware's guestinfo, a URL on the kernel command line, a
+// cloud's metadata service) are read afterwards. What a source provides is a "seed"; see package seed.
+
 const (
-	// fetchTime is how long a machine without a node file waits for a server before it goes on.
+	// fetchTime is how long a machine without a node file waits for a server before it continues to boot.
 	fetchTime = time.Minute
 	// fetchPause is the time between two tries after that.
 	fetchPause = 15 * time.Second
-	// driveTimeout is how long a machine waits for a drive that it may well not have.
-	driveTimeout  = 4 * time.Second
-	firmwareFacts = "/sys/class/dmi/id"
+	// driveTimeout is how long to wait for a drive that the machine may not have at all.
+	driveTimeout = 4 * time.Second
+	dmiDir       = "/sys/class/dmi/id"
 )
 
 // offer appends the seed of a source to all, unless it is empty or the source has failed. It shows the
@@ -52,9 +56,9 @@ func (nf *nodeFile) offer(all []seed.Offer, name string, s seed.Seed, err error)
 	return append(all, seed.Offer{Seed: s})
 }
 
-// localOffers returns what the sources have that need no network, in their order.
+// localOffers reads the sources that need no network, in order of precedence.
 func (nf *nodeFile) localOffers(ctx context.Context) (all []seed.Offer) {
-	nf.cloud = seed.Cloud{Platform: seed.Detect(os.DirFS(firmwareFacts)), Address: nf.args["skep.metadata"]}
+	nf.cloud = seed.Cloud{Platform: seed.Detect(os.DirFS(dmiDir)), Address: nf.args["skep.metadata"]}
 	s, err := seed.FromFirmware()
 	all = nf.offer(all, seed.FirmwareSource, s, err)
 	if nf.args["skep.live"] == "1" {
@@ -66,22 +70,24 @@ func (nf *nodeFile) localOffers(ctx context.Context) (all []seed.Offer) {
 			nf.problems.set("ISO", "cannot find the CD or USB drive that the machine booted from, so any node file on it is ignored")
 		}
 	}
-	offered := slices.ContainsFunc(all, func(o seed.Offer) bool { return o.NodeFile != nil })
+	offered := slices.ContainsFunc(all, offersNodeFile)
 	hasOtherSource := offered || nf.hasFile() || nf.hasServer()
-	// Waiting delays every start, so only a machine that has had a drive, or has nothing else, does.
+	// Waiting for a drive delays every boot, so wait only if the machine has used one before, or has no other source.
 	expectsDrive := !hasOtherSource || seed.IsDrive(nf.origin.Source)
 	if drive, ok := nf.hardware.awaitDevice(ctx, nf.isDrive, expectsDrive, driveTimeout); ok {
 		s, err = readDrive(drive)
 		before := len(all)
 		all = nf.offer(all, "cloud-init drive", s, err)
 		if len(all) > before {
-			// OpenStack, and a cloud that gives a drive too, serve the same user-data from their metadata
-			// service, which must then be guarded.
+			// OpenStack, and any cloud that also provides a drive, serves the same user data from its metadata
+			// service. Containers must then be blocked from that service.
 			all[before].Cloud = strings.EqualFold(drive.Label, "config-2") || nf.cloud.Platform != seed.None
 		}
 	}
 	return all
 }
+
+func offersNodeFile(o seed.Offer) bool { return o.NodeFile != nil }
 
 // hasServer reports whether a server may have a node file for the machine.
 func (nf *nodeFile) hasServer() bool {
@@ -136,7 +142,7 @@ func readDrive(d blockdev.Device) (seed.Seed, error) {
 	const dir = "/run/skep/drive"
 	err := os.MkdirAll(dir, 0o700)
 	for _, kind := range []string{d.Kind, "udf"} {
-		if err = unix.Mount(d.Path(), dir, kind, safe|unix.MS_RDONLY, ""); err == nil {
+		if err = unix.Mount(d.Path(), dir, kind, restrictedFlags|unix.MS_RDONLY, ""); err == nil {
 			defer func() { _ = unix.Unmount(dir, 0) }()
 			return seed.FromDrive(os.DirFS(dir))
 		}
@@ -144,8 +150,8 @@ func readDrive(d blockdev.Device) (seed.Seed, error) {
 	return seed.Seed{}, fmt.Errorf("mount %s: %w", d.Path(), err)
 }
 
-// fetch asks the sources that are servers. A machine that expects its node file from one and does
-// not get it goes on asking, and restarts when it is there.
+// fetch asks the remote sources. If the machine has no node file and a source does not respond, fetch retries for
+// fetchTime. After that the boot continues, and awaitFile keeps trying in the background.
 func (m *machine) fetch(ctx context.Context) error {
 	if !m.file.hasServer() {
 		return nil
@@ -165,10 +171,10 @@ func (m *machine) fetch(ctx context.Context) error {
 		go m.awaitFile(ctx) // until it is there
 	}
 	go m.reportReady(ctx) // until that has worked
-	return errors.Join(err, m.net.follow(m.file.settingsOfFile()))
+	return errors.Join(err, m.net.apply(m.file.settingsOfFile()))
 }
 
-// remoteOffers returns what the servers have, in their order, and whether all have answered.
+// remoteOffers asks the remote sources in order of precedence. ok reports whether all that were asked have responded.
 func (m *machine) remoteOffers(ctx context.Context) (all []seed.Offer, ok bool) {
 	ok = true
 	ask := func(name string, source func() (seed.Seed, error)) {
@@ -178,7 +184,7 @@ func (m *machine) remoteOffers(ctx context.Context) (all []seed.Offer, ok bool) 
 	}
 	// A server is asked for the node file only if the operator has put none here, and no earlier source has one.
 	wanted := func() bool {
-		return m.file.origin.Open(m.file.hasFile()) && !slices.ContainsFunc(slices.Concat(m.file.offers, all), func(o seed.Offer) bool { return o.NodeFile != nil })
+		return m.file.origin.Open(m.file.hasFile()) && !slices.ContainsFunc(slices.Concat(m.file.offers, all), offersNodeFile)
 	}
 	if m.file.cloud.Platform == seed.VMware {
 		ask("guestinfo", func() (seed.Seed, error) { return seed.FromVMware(ctx, seed.DialVMware) })
@@ -189,7 +195,7 @@ func (m *machine) remoteOffers(ctx context.Context) (all []seed.Offer, ok bool) 
 	}
 	complete := m.file.cfg.Hostname != "" && len(m.file.cfg.Network.Interfaces) > 0
 	hasMetadata := m.file.cloud.Platform != seed.None && m.file.cloud.Platform != seed.VMware
-	// A node file that lacks the name or the network gets them from the cloud.
+	// If the node file specifies no host name or no network, the cloud provides them.
 	if hasMetadata && (wanted() || !complete) {
 		m.net.awaitNetwork(ctx)
 		before := len(all)
@@ -208,19 +214,21 @@ func firstMAC() string {
 	return ""
 }
 
-// awaitFile goes on asking the servers, and restarts the machine when they answer: the node file may ask
-// for encryption and disks, which only a boot sets up. It ends if an operator provides a file meanwhile.
+// awaitFile keeps asking the servers, and reboots the machine once they respond. A reboot is needed because the node
+// file may ask for encryption and disks, which are set up only at boot. It stops if an operator provides a file in
+// the meantime.
 func (m *machine) awaitFile(ctx context.Context) {
 	for pace.Pause(ctx, fetchPause) == nil && !m.file.hasFile() {
 		if _, ok := m.remoteOffers(ctx); ok {
 			m.journal.log("the server with the node file now responds; rebooting to use the file")
-			requestEnd(unix.SIGTERM)
+			requestShutdown(unix.SIGTERM)
 			return
 		}
 	}
 }
 
-// reportReady tells a platform that waits for it that the machine has started.
+// reportReady tells the cloud that the machine has booted, on platforms that wait for such a report, such as Azure.
+// It retries until it succeeds.
 func (m *machine) reportReady(ctx context.Context) {
 	for {
 		m.net.awaitNetwork(ctx)

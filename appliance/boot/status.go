@@ -16,7 +16,7 @@ import (
 	"skep/appliance/boot/initctl"
 )
 
-// status is what the screen shows.
+// status is the content of the console's status screen.
 type status struct {
 	version, hostname string
 	fingerprint       string
@@ -26,7 +26,7 @@ type status struct {
 	state    state
 	reason   string // of an error
 	problems []string
-	// unprotected is set while autolock waits for somebody to fetch its key.
+	// unprotected is set if autolock is on, but does not take effect until somebody fetches the unlock key.
 	unprotected bool
 }
 
@@ -54,7 +54,8 @@ type swarmInfo struct {
 	Warnings []string
 }
 
-// fileProblems returns the node's problems with its file, which may keep every client out.
+// fileProblems returns the warnings about the node file. They belong on the console, because a bad node file may
+// prevent every client from connecting.
 func (i swarmInfo) fileProblems() (all []string) {
 	for _, w := range i.Warnings {
 		if text, ok := strings.CutPrefix(w, "WARNING: "+initctl.FileProblem); ok {
@@ -81,8 +82,8 @@ func (i swarmInfo) state() state {
 	return worker
 }
 
-// requestStatus returns the status of the machine and of the node. If the node's API does
-// not answer, the state is starting and there is an error.
+// requestStatus returns the status of the machine and of the node. If the node's API does not respond, it returns the
+// state "starting" along with the error.
 func (m *machine) requestStatus(ctx context.Context) (status, error) {
 	s := status{version: m.version, state: starting, addresses: m.net.network.Addresses()}
 	s.hostname, _ = os.Hostname()

@@ -19,26 +19,28 @@ import (
 const (
 	firstPause = time.Second
 	lastPause  = 30 * time.Second
-	// stableAfter is how long the node has to run until it counts as working again.
+	// stableAfter is how long the node must run before its last crash is forgotten and the backoff is reset.
 	stableAfter = time.Minute
 )
 
-// supervisor runs the node and starts it again when it ends. It also reaps the processes
-// whose parent has ended: containers run on without the node.
+// supervisor runs the node as a child process, and restarts it when it exits. As PID 1 it also reaps orphaned
+// processes, such as containers that outlive the node.
 //
-// Invariant: nothing else in this process waits for children, as os/exec would. Each
-// would reap the other's.
+// Invariant: nothing else in this process waits for children while the supervisor does, so os/exec must not be used.
+// The two would steal each other's exit statuses.
 type supervisor struct {
-	output *os.File // of the node
-	socket *os.File // of the API, lent to the node
-	ended  func(why string, ran time.Duration)
+	output *os.File // the node's stdout and stderr
+	socket *os.File // the API socket, which the node inherits
+	// onCrash is called when the node exits unexpectedly or cannot be started.
+	onCrash func(why string, ran time.Duration)
 
 	mu       sync.Mutex
 	pid      int // 0 while the node does not run
 	stopping bool
-	// between is called once after the node's next end, which is then no failure.
-	between func()
-	done    chan struct{} // closed when the node has ended for good
+	// beforeRestart is set by interrupt. It is called once, after the node's next exit, which then does not count as
+	// a crash.
+	beforeRestart func()
+	done          chan struct{} // closed when the node has exited and will not be restarted
 }
 
 // startNode starts the node and supervises it.
@@ -52,7 +54,12 @@ func (m *machine) startNode(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	m.child = &supervisor{output: output, socket: socket, ended: func(why string, ran time.Duration) { m.display.nodeEnded(ctx, why, ran) }, done: make(chan struct{})}
+	m.child = &supervisor{
+		output:  output,
+		socket:  socket,
+		onCrash: func(why string, ran time.Duration) { m.display.nodeExited(ctx, why, ran) },
+		done:    make(chan struct{}),
+	}
 	pid, err := m.child.start()
 	if err != nil {
 		return err
@@ -82,7 +89,8 @@ func (s *supervisor) start() (pid int, err error) {
 	return pid, nil
 }
 
-// run waits for children, and starts the node again when it ends.
+// run reaps children, and restarts the node whenever it exits: at once if the exit was planned, and with a backoff
+// after a crash.
 func (s *supervisor) run(pid int) {
 	defer close(s.done)
 	backoff := pace.Backoff{First: firstPause, Max: lastPause}
@@ -92,20 +100,20 @@ func (s *supervisor) run(pid int) {
 		s.mu.Lock()
 		s.pid = 0
 		stopping := s.stopping
-		between := s.between
-		s.between = nil
+		beforeRestart := s.beforeRestart
+		s.beforeRestart = nil
 		s.mu.Unlock()
 		planned := false
 		switch {
 		case stopping:
 			return
-		case between != nil:
-			between()
+		case beforeRestart != nil:
+			beforeRestart()
 			planned = true
 		case why == exited(initctl.RestartStatus):
 			planned = true
 		default:
-			s.ended(why, time.Since(began))
+			s.onCrash(why, time.Since(began))
 			if time.Since(began) > stableAfter {
 				backoff.Reset()
 			}
@@ -121,7 +129,7 @@ func (s *supervisor) run(pid int) {
 			if pid, err = s.start(); err == nil {
 				break // pid is 0 if the machine is being shut down
 			}
-			s.ended(err.Error(), 0)
+			s.onCrash(err.Error(), 0)
 		}
 	}
 }
@@ -131,7 +139,7 @@ func exited(status int) string { return fmt.Sprintf("exit status %d", status) }
 // interrupt stops the node, calls f, and starts the node again.
 func (s *supervisor) interrupt(f func()) {
 	s.mu.Lock()
-	s.between = f
+	s.beforeRestart = f
 	s.mu.Unlock()
 	s.signal(unix.SIGTERM)
 }
@@ -162,7 +170,7 @@ func (s *supervisor) signal(sig unix.Signal) {
 	}
 }
 
-// stop stops the node, and kills it if it takes too long. busy is as for [awaitEnd].
+// stop stops the node for a shutdown, and kills it if it takes too long. busy is passed to [awaitNodeExit].
 func (s *supervisor) stop(busy func() bool) error {
 	s.mu.Lock()
 	s.stopping = true
@@ -172,11 +180,11 @@ func (s *supervisor) stop(busy func() bool) error {
 		return nil
 	}
 	s.signal(unix.SIGTERM)
-	if awaitEnd(s.done, busy) {
+	if awaitNodeExit(s.done, busy) {
 		return nil
 	}
 	s.signal(unix.SIGKILL)
-	return within(processTimeout, func() error {
+	return withTimeout(processTimeout, func() error {
 		<-s.done
 		return errors.New("the node did not stop in time and was killed")
 	})

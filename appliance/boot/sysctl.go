@@ -12,17 +12,18 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// sysctls returns the kernel's settings. They are set before there is a network card,
-// because a new card takes over "default".
+// sysctls returns the OS image's default kernel settings. They are set before any network driver is loaded, because
+// an interface copies the "default" settings when it is created.
 func sysctls() map[string]string {
 	return map[string]string{
 		"kernel.panic":         "10",
 		"kernel.panic_on_oops": "1",
 		"kernel.pid_max":       "262144",
-		// The containers' memory limits decide, not the kernel's estimate for the machine.
+		// Rely on the containers' memory limits, not on the kernel's overcommit heuristic.
 		"vm.overcommit_memory":          "1",
 		"fs.inotify.max_user_instances": "8192",
-		// What Elasticsearch, databases and many containers need, and systemd or Docker's manual sets.
+		// Elasticsearch, databases and machines with many containers need these. On other systems they are set by
+		// systemd or by following Docker's manual.
 		"vm.max_map_count":            "1048576",
 		"fs.file-max":                 "9223372036854775807",
 		"fs.aio-max-nr":               "1048576",
@@ -49,13 +50,13 @@ func setSysctls() error {
 	return errors.Join(errs...)
 }
 
-// raiseLimits raises the limits that the node and its containers inherit. Huge pages are used only
-// where a program asks for them: Redis warns of anything else, and databases advise against it.
+// raiseLimits raises the resource limits that the node and its containers inherit. It also limits transparent huge
+// pages to programs that ask for them, because Redis and other databases advise against "always".
 func raiseLimits() error {
 	const openFiles = 1 << 20                                                             // the kernel's fs.nr_open
 	_ = os.WriteFile("/sys/kernel/mm/transparent_hugepage/enabled", []byte("madvise"), 0) // not every kernel has them
 	return errors.Join(
-		// By syscall, so that Go does not give children the former limit.
+		// Use package syscall for this one, or Go would restore the original limit in child processes.
 		syscall.Setrlimit(unix.RLIMIT_NOFILE, &syscall.Rlimit{Cur: openFiles, Max: openFiles}),
 		unix.Setrlimit(unix.RLIMIT_NPROC, &unix.Rlimit{Cur: unix.RLIM_INFINITY, Max: unix.RLIM_INFINITY}),
 	)

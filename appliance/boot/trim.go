@@ -15,8 +15,8 @@ const (
 	trimInterval = 7 * 24 * time.Hour
 )
 
-// trimRegularly tells the disks which blocks are free. Without that a thin disk only ever grows, and
-// an SSD wears faster.
+// trimRegularly tells the disks which blocks are free, like fstrim. Without that, a thinly provisioned disk only ever
+// grows, and an SSD wears faster.
 func (st *storage) trimRegularly(ctx context.Context) {
 	for pause := firstTrim; pace.Pause(ctx, pause) == nil; pause = trimInterval {
 		for _, dir := range dataMounts() {

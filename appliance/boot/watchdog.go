@@ -15,11 +15,10 @@ import (
 )
 
 const (
-	watchdogTimeout = 15
+	watchdogTimeout = 15 // seconds
 	watchdogPause   = 3 * time.Second
-	// nodeSilence is how long a node that worked may not answer until the machine is
-	// restarted. It is long, because a node that is started again needs less, and
-	// containers run on meanwhile.
+	// nodeSilence is how long a node that has responded before may stay unresponsive until the machine is rebooted.
+	// It is generous, because a restart of the node alone takes less time, and containers keep running meanwhile.
 	nodeSilence = 5 * time.Minute
 )
 
@@ -35,9 +34,9 @@ func (t *atomicTime) get() time.Time {
 	return time.Time{}
 }
 
-// feedWatchdog keeps the hardware watchdog from restarting the machine, as long as this
-// process runs and [checkAlive] agrees.
-func (m *machine) feedWatchdog(ctx context.Context, w *watcher) {
+// feedWatchdog pings the hardware watchdog, which resets the machine if the pings stop. If [checkAlive] fails, it
+// requests an orderly reboot and stops pinging, so that the reset follows if that takes too long.
+func (m *machine) feedWatchdog(ctx context.Context, w *statusPoller) {
 	var f *os.File
 	// The driver may be loaded late. Most machines have no watchdog. The kernel's software
 	// watchdog is not used for them: it would restart a virtual machine that was paused.
@@ -49,15 +48,15 @@ func (m *machine) feedWatchdog(ctx context.Context, w *watcher) {
 	if err != nil {
 		return
 	}
-	defer func() { _ = f.Close() }() // the watchdog runs on
+	defer func() { _ = f.Close() }() // closing does not disarm the watchdog
 	if err := unix.IoctlSetPointerInt(int(f.Fd()), unix.WDIOC_SETTIMEOUT, watchdogTimeout); err != nil {
 		m.journal.log("watchdog: set the timeout: %v", err)
 	}
 	m.journal.log("watchdog: enabled; it reboots the machine if it hangs")
 	for ctx.Err() == nil {
-		if err := checkAlive(w.answered.get(), m.ending.endBy.get(), initctl.RebootLocks()); err != nil {
+		if err := checkAlive(w.lastResponse.get(), m.shutdown.deadline.get(), initctl.RebootLocks()); err != nil {
 			m.journal.log("watchdog: %v; rebooting the machine", err)
-			requestEnd(unix.SIGTERM)
+			requestShutdown(unix.SIGTERM)
 			return
 		}
 		if err := unix.IoctlWatchdogKeepalive(int(f.Fd())); err != nil {
@@ -67,17 +66,18 @@ func (m *machine) feedWatchdog(ctx context.Context, w *watcher) {
 	}
 }
 
-// checkAlive returns an error if the machine hangs. During a shutdown the node need not answer, and the
-// deadline endBy counts instead. A node that has never answered is left alone.
-func checkAlive(answered, endBy time.Time, rebootLocks bool) error {
-	shutsDown := !endBy.IsZero()
+// checkAlive returns an error if the machine seems to hang. During a shutdown the node need not respond, and deadline
+// applies instead. A node that has never responded does not count as hung. rebootLocks means that autolock would lock
+// the node after a reboot.
+func checkAlive(lastResponse, deadline time.Time, rebootLocks bool) error {
+	shutsDown := !deadline.IsZero()
 	switch {
-	case shutsDown && time.Now().After(endBy):
+	case shutsDown && time.Now().After(deadline):
 		return errors.New("the shutdown hangs")
 	case rebootLocks:
-		// The node may only be waiting for its disk. After a reboot it would certainly wait for
-		// an operator, and without its containers.
-	case !shutsDown && !answered.IsZero() && time.Since(answered) > nodeSilence:
+		// Do not reboot. The node may only be waiting for a slow disk, whereas after a reboot it would certainly be
+		// down, without its containers, until an operator unlocks it.
+	case !shutsDown && !lastResponse.IsZero() && time.Since(lastResponse) > nodeSilence:
 		return fmt.Errorf("the node has not responded for %v", nodeSilence)
 	}
 	return nil

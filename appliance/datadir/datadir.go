@@ -1,5 +1,8 @@
-// Package datadir manages the directory of a node's data: its lock, the tmpfs in it, the
-// names that belong to the node, and its removal.
+// Package datadir manages a node's data directory, Skep's counterpart of /var/lib/docker. [Open] creates it, locks it
+// against a second node, and mounts a tmpfs in it for runtime state. [Dir.Remove] deletes it.
+//
+// An operator may point data_dir at a directory that also holds other files. The package therefore knows which names
+// belong to Skep (names.go), and never deletes anything else.
 package datadir
 
 import (
@@ -17,8 +20,8 @@ import (
 	"skep/pki/identity"
 )
 
-// Dir is the directory of a node's persistent data. Its subdirectory run is a tmpfs:
-// it outlives the process, but not the machine.
+// Dir is an open, locked data directory. Its subdirectory "run" is a tmpfs, so files there survive a restart of the
+// node's process, but not a reboot.
 type Dir struct {
 	path string
 	lock *os.File
@@ -56,7 +59,8 @@ func Open(path string) (*Dir, error) {
 		d.lock.Close()
 		return nil, err
 	}
-	_ = keeper.Claim(d.Join("run")) // else a keeper ends early, and the node starts another
+	// If this fails, a running keeper process exits early, and the node starts a new one.
+	_ = keeper.Claim(d.Join("run"))
 	return d, nil
 }
 
@@ -86,8 +90,8 @@ func (d *Dir) OpenKeystore() (*identity.Keystore, error) {
 	return identity.Open(d.path)
 }
 
-// checkKeys rejects a directory that has lost its keystore: new keys could not open the
-// other files, which would then seem damaged.
+// checkKeys rejects a directory that has encrypted data but has lost its keystore. Creating a new keystore would hide
+// the real cause: its keys could not decrypt the data, which would then look damaged.
 func (d *Dir) checkKeys() error {
 	if has, err := identity.Exists(d.path); has || err != nil {
 		return err
@@ -125,8 +129,9 @@ func (d *Dir) mountRun() error {
 	return os.WriteFile(d.RebootMark(), nil, 0o600)
 }
 
-// RebootMark returns the path of a file that the first process after a boot of the machine creates. It exists until the
-// swarm has been told that the machine is back, which a later process may have to do.
+// RebootMark returns the path of a marker file, which is created when the node starts for the first time after a
+// boot. It is removed once the swarm has been told that the machine is back. It is a file because the node may
+// restart before that.
 func (d *Dir) RebootMark() string { return filepath.Join(d.Join("run"), "rebooted") }
 
 // Close unlocks the directory. run stays mounted for the containers.

@@ -12,12 +12,12 @@ import (
 
 const (
 	lockName = "lock"
-	// startedName is the file in the run directory with the path of the node file.
+	// startedName is the file in the run directory that records the path of the node file.
 	startedName = "node-file"
 )
 
-// ownNames returns what a node makes at the top of its data directory, apart from volumes.
-// The Debian package's purge (packaging/host/postremove) has the same list.
+// ownNames returns the names that a node creates at the top of its data directory, except "volumes". The Debian
+// package's purge script (packaging/host/postremove) has the same list.
 func ownNames() []string {
 	return []string{
 		"access", "access-log", "admin-users", "audit", "audit-locked", "bin", "build", "containers", "front", "front.key", "growth", "images", "kek", "keystore",
@@ -26,8 +26,8 @@ func ownNames() []string {
 	}
 }
 
-// isOwnName reports whether the node makes a name at the top of its data directory, also
-// while it writes a file or when it sets one aside. An operator's raft.bak is foreign.
+// isOwnName reports whether a name at the top of the data directory belongs to the node. That includes temporary
+// files and files that were renamed as damaged, but not an operator's raft.bak.
 func isOwnName(name string) bool {
 	name, _, _ = strings.Cut(name, durable.DamagedSuffix)
 	return slices.Contains(ownNames(), strings.TrimSuffix(strings.TrimSuffix(name, ".new"), ".tmp"))
@@ -41,8 +41,9 @@ func Used(dir string) bool {
 	})
 }
 
-// checkForeign rejects a directory that is new to Skep and has files under a name that the
-// node needs. The node would take them for its own leftovers, and remove them.
+// checkForeign rejects a directory that Skep has never used, but that already has files under one of Skep's names.
+// The node would mistake them for its own leftovers and delete them. Empty directories and freshly formatted mount
+// points are fine.
 func (d *Dir) checkForeign() error {
 	if Used(d.path) {
 		return nil
@@ -59,8 +60,8 @@ func (d *Dir) checkForeign() error {
 	return nil
 }
 
-// Damaged returns the files and directories that were renamed because they were damaged.
-// The containers' engine reports those of containers. A volume may have any name.
+// Damaged returns the files and directories that were renamed because they were damaged. It omits those of
+// containers, which the container engine reports. It does not match volumes/*.damaged, which may be a user's volume.
 func (d *Dir) Damaged() (found []string) {
 	for _, pattern := range []string{"*.damaged*", "images/*.damaged*", "network/*.damaged*", "volumes/*/*.damaged*"} {
 		for _, p := range d.Glob(pattern) {
@@ -74,6 +75,7 @@ func (d *Dir) Damaged() (found []string) {
 
 // Glob returns the paths in the directory that match a pattern.
 func (d *Dir) Glob(pattern string) []string {
-	paths, _ := filepath.Glob(filepath.Join(strings.NewReplacer("*", `\*`, "?", `\?`, "[", `\[`, `\`, `\\`).Replace(d.path), pattern))
+	escapedDir := strings.NewReplacer("*", `\*`, "?", `\?`, "[", `\[`, `\`, `\\`).Replace(d.path)
+	paths, _ := filepath.Glob(filepath.Join(escapedDir, pattern))
 	return paths
 }

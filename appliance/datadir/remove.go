@@ -11,13 +11,14 @@ import (
 	"skep/exec/volumes"
 )
 
-// The kernel releases the files of a process some time after it has ended, and gives no sign of that.
+// The kernel closes the files of a process some time after it has exited, and there is no event for that. Until then
+// an unmount fails with EBUSY, so it is retried.
 const (
 	unmountTries = 100
 	unmountPause = 50 * time.Millisecond
 )
 
-// UnmountRun unmounts the directory of what ends with the machine.
+// UnmountRun unmounts the tmpfs "run", which discards its files.
 func (d *Dir) UnmountRun() error {
 	err := unix.Unmount(d.Join("run"), 0)
 	for try := 1; errors.Is(err, unix.EBUSY) && try < unmountTries; try++ {
@@ -30,8 +31,8 @@ func (d *Dir) UnmountRun() error {
 	return nil
 }
 
-// Remove removes what the node made in the directory, and the directory if that was all.
-// It returns the names of the rest. Nothing uses the directory any more.
+// Remove deletes the files that the node created in the directory, and the directory itself if nothing else is in it.
+// It returns the names that it left alone. The node and its containers must be stopped.
 func (d *Dir) Remove() (left []string, err error) {
 	if err = d.UnmountRun(); err != nil {
 		return nil, err
@@ -43,12 +44,16 @@ func (d *Dir) Remove() (left []string, err error) {
 	for _, e := range entries {
 		path := d.Join(e.Name())
 		switch {
-		case e.Name() == lockName: // last: it marks the directory as a node's
+		case e.Name() == lockName:
+			// Deleted last: it marks the directory as Skep's, so an interrupted removal can be repeated.
 		case e.Name() == "volumes" && removeEmpty(path):
+			// The caller has removed Skep's volumes. If anything is left, it is not Skep's, and is kept.
 		case isOwnName(e.Name()):
+			// RemoveAll would descend into mounts and delete other people's files, so check for mounts first.
 			if err = volumes.UnmountedBelow(path); err == nil {
 				err = os.RemoveAll(path)
 			}
+			// A mount point cannot be removed. That is no error if it is empty.
 			if err != nil && !removeEmpty(path) {
 				return nil, fmt.Errorf("remove data directory: %w", err)
 			}

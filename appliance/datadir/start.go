@@ -12,15 +12,18 @@ import (
 	"skep/store/plaintext"
 )
 
+// The node file names the data directory, but it may have been edited, broken or deleted since the node started. The
+// functions here find the data directory anyway.
+
 // NoteStart records which node file the node runs with, for [StartedWith].
 func NoteStart(dataDir, nodeFile string) {
 	d, err := Open(dataDir)
 	if err != nil {
-		return // the start reports it
+		return // the node opens the directory again, and reports the error then
 	}
 	defer func() { _ = d.Close() }()
 	if path, err := filepath.Abs(nodeFile); err == nil {
-		_ = os.WriteFile(d.Join("run", startedName), []byte(path), 0o600) // else the node file has to tell
+		_ = os.WriteFile(d.Join("run", startedName), []byte(path), 0o600) // on failure, callers fall back to NamedIn
 	}
 }
 
@@ -31,7 +34,7 @@ func StartedWith(nodeFile string) (dirs []string) {
 	if err != nil {
 		return nil
 	}
-	mounts, _ := mountinfo.GetMounts(mountinfo.FSTypeFilter("tmpfs")) // else the node file has to tell
+	mounts, _ := mountinfo.GetMounts(mountinfo.FSTypeFilter("tmpfs")) // on failure, callers fall back to NamedIn
 	for _, m := range mounts {
 		if filepath.Base(m.Mountpoint) != "run" {
 			continue
@@ -43,13 +46,15 @@ func StartedWith(nodeFile string) (dirs []string) {
 	return dirs
 }
 
-// NamedIn returns the data directory that a node file names, whatever else is wrong with it.
+// NamedIn returns the data directory that a node file specifies, even if the file is otherwise invalid. It returns
+// the default if the file specifies none.
 func NamedIn(nodeFile string) string {
 	if cfg, err := config.Load(nodeFile); err == nil {
 		return cfg.DataDir
 	}
 	text, _ := os.ReadFile(nodeFile) // a missing file names none
 	text = plaintext.Normalize(text)
+	// Try the whole file first. If it is not valid YAML, a single line may still be.
 	for _, part := range append([][]byte{text}, bytes.Split(text, []byte("\n"))...) {
 		var file struct {
 			Dir string `yaml:"data_dir"`

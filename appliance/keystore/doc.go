@@ -1,10 +1,10 @@
-// Package keystore opens the keystore of a locked node, and changes the key that locks it. The keystore is the file
-// with the keys that encrypt the node's other files. In a swarm with autolock, it is itself encrypted with the
-// swarm's unlock key.
+// Package keystore implements autolock: it unlocks a node's keystore, and changes the key that locks it. The keystore
+// (package pki/identity) is the file with the keys that encrypt the node's other files. In a swarm with autolock, a
+// manager's keystore is itself encrypted with the swarm's unlock key.
 //
-// The files unlock*.go open such a keystore: with the key that an operator enters, or with a copy of it that an
-// earlier process of the node has left.
+// The files unlock*.go open a locked keystore, either with a key that an operator enters ([Lock]), or with a copy
+// that the node's previous process passed on or saved ([Open]).
 //
-// The file rotation.go locks the keystore with the swarm's unlock key, and encrypts the node's files anew whenever
-// that key changes.
+// rotation.go locks the keystore with the swarm's unlock key, and re-encrypts the node's files whenever that key
+// changes.
 package keystore

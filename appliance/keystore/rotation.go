@@ -13,31 +13,34 @@ import (
 )
 
 const (
-	// resealRetry is the pause after a failed resealing.
+	// resealRetry is the pause after a failed attempt to re-encrypt the files.
 	resealRetry = 10 * time.Second
 	// confirmRetry is the pause after the leader did not confirm a new key.
 	confirmRetry = time.Second
 )
 
-// Rotation makes the node's keystore follow its swarm: a manager's is locked with the
-// swarm's unlock key, a worker's is not locked.
+// Rotation keeps the node's keystore in line with the swarm's autolock setting. With autolock, a manager's keystore
+// is locked with the swarm's unlock key. A worker's is never locked.
 //
-// The node's files are sealed with a data key (DEK) in the keystore, and the unlock key (the KEK) encrypts
-// the keystore. An old version of the keystore may survive in free blocks of the disk, so a new KEK brings
-// a new DEK. Rotation then has all files sealed anew, and removes the old DEK. A file that is sealed with
-// the keyring, and has no [membership.Sealed] here or in the membership, is lost by the first rotation.
+// The node's files are encrypted ("sealed") with a data encryption key (DEK) from the keystore, and the keystore with
+// a key encryption key (KEK), which with autolock is the unlock key. An old version of the keystore may survive in
+// free blocks of the disk, so every new KEK comes with a new DEK. Rotation then re-encrypts all files and deletes the
+// old DEK.
+//
+// Every file that is encrypted with the keyring must therefore have a [membership.Sealed], here or in the membership.
+// A file without one becomes unreadable at the first rotation.
 type Rotation struct {
 	Keys *identity.Keystore
-	// Parts are those of the node itself, whatever its part in a swarm.
+	// Parts are the encrypted files that the node has in any role.
 	Parts []membership.Sealed
 	// Changed is called when Run starts, and after each change of the keystore's key. It may be nil.
 	Changed func()
 	Logger  *slog.Logger
 }
 
-// Run runs while the node is in a swarm. p is the store of a manager, nil on a
-// worker; parts are what the membership has sealed. It calls stale, which must not block,
-// when the node's TLS key is to be replaced.
+// Run applies key changes for as long as the node is in a swarm. p is the store on a manager, and nil on a worker.
+// parts are the membership's encrypted files. Run calls stale, which must not block, when the node's TLS key must be
+// replaced.
 func (r *Rotation) Run(ctx context.Context, p membership.Follower, stale func(), parts ...membership.Sealed) error {
 	parts = append(parts, r.Parts...)
 	if r.Keys.State().StaleKey { // the last run did not finish this
@@ -65,7 +68,8 @@ func (r *Rotation) Run(ctx context.Context, p membership.Follower, stale func(),
 		}
 		if err := r.reseal(ctx, parts); err != nil && ctx.Err() == nil {
 			r.Logger.WarnContext(ctx, "could not re-encrypt all files with the new key", "err", err, "retry", resealRetry)
-			// The old DEK is still there, so nothing is lost. A busy store must not shorten the pause.
+			// The old DEK is kept, so nothing is lost. Ignore changes of the store until the retry, or a busy swarm
+			// would cause a retry loop.
 			storeChanged = nil
 			retry = time.After(resealRetry)
 		}
@@ -85,9 +89,11 @@ type kek struct {
 	version uint64
 }
 
-// confirmedKEK returns the key that a manager's keystore should have. A replica that catches up
-// passes through keys that the operator may have discarded, so a new key in s only leads to a read
-// of the current state. If that fails, the key stays, and retry fires when it is time to read again.
+// confirmedKEK returns the key that a manager's keystore should have.
+//
+// A replica that is catching up replays old unlock keys, which the operator may have thrown away. Locking the
+// keystore with one of them could lock the operator out. So a new key in s is not used directly: it only triggers a
+// read of the current state. If that read fails, the key is unchanged, and retry fires when it is time to read again.
 func (r *Rotation) confirmedKEK(ctx context.Context, p membership.Follower, s *store.Snapshot) (want kek, retry <-chan time.Time) {
 	now := r.Keys.State()
 	if want = wantedKEK(s, now); want.version == now.KEKVersion {
@@ -101,8 +107,8 @@ func (r *Rotation) confirmedKEK(ctx context.Context, p membership.Follower, s *s
 	return wantedKEK(current, now), nil
 }
 
-// wantedKEK returns the key that a manager's keystore should have according to s. A replica
-// that is behind after a start does not replace a newer key.
+// wantedKEK returns the key that a manager's keystore should have according to s. After a restart s may be older than
+// the keystore, and then the keystore's key is kept.
 func wantedKEK(s *store.Snapshot, now identity.State) kek {
 	c := s.Cluster()
 	if c == nil || c.KEKVersion <= now.KEKVersion {
@@ -132,11 +138,10 @@ func (r *Rotation) apply(ctx context.Context, want kek) (changed bool, err error
 	return true, nil
 }
 
-// reseal seals the node's files with the active DEK and then removes the older ones,
-// unless there is only one.
+// reseal re-encrypts the node's files with the active DEK, and then deletes the older DEKs.
 func (r *Rotation) reseal(ctx context.Context, parts []membership.Sealed) error {
 	if len(r.Keys.State().DEKs) == 1 {
-		return nil // all files have the active one
+		return nil // no rotation is in progress
 	}
 	began := time.Now()
 	for _, p := range parts {
@@ -144,7 +149,7 @@ func (r *Rotation) reseal(ctx context.Context, parts []membership.Sealed) error 
 			return fmt.Errorf("%s: %w", p.Name, err)
 		}
 	}
-	// Only now: whatever is still sealed with an old DEK is lost with it.
+	// This must come last: a file that is still encrypted with an old DEK would become unreadable.
 	if err := r.Keys.RetireDEKs(); err != nil {
 		return fmt.Errorf("remove old keys: %w", err)
 	}

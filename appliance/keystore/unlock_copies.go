@@ -19,45 +19,47 @@ import (
 	"skep/store/durable"
 )
 
-// keptKey has the unlock key if the node file has "unlock: tpm". It is on the data partition,
-// which only the TPM and the recovery key open.
-const keptKey = osimage.LogDir + "/unlock-key"
+// savedKeyPath holds a copy of the unlock key if the node file has "unlock: tpm", so that the node can unlock itself
+// after a reboot. It is on the encrypted data partition, which only the TPM or the recovery key can open.
+const savedKeyPath = osimage.LogDir + "/unlock-key"
 
-// Open opens the keystore. If that is locked, it tries a copy of the unlock key: the one that the last
-// process has handed over, which may be nil, and the one that is kept for "unlock: tpm".
-func Open(dir *datadir.Dir, file *config.Config, handed seal.Secret) (*identity.Keystore, error) {
+// Open opens the keystore. If it is locked, Open tries the copies of the unlock key: first inherited, which the
+// previous process passed on and may be nil, and then the one saved for "unlock: tpm". If neither works, it returns
+// [identity.ErrLocked].
+func Open(dir *datadir.Dir, file *config.Config, inherited seal.Secret) (*identity.Keystore, error) {
 	keys, err := dir.OpenKeystore()
 	if !errors.Is(err, identity.ErrLocked) {
 		return keys, err
 	}
-	if handed != nil {
-		// After an error of the disk the key may still be right, and the next process tries it again.
-		unlocked, err := identity.Unlock(dir.Path(), handed)
+	if inherited != nil {
+		// A key that does not fit falls through to the next one. Other errors, such as I/O errors, are returned: the
+		// key may still be right, and the next process tries it again.
+		unlocked, err := identity.Unlock(dir.Path(), inherited)
 		if !errors.Is(err, identity.ErrWrongKey) && !errors.Is(err, seal.ErrDamaged) {
 			return unlocked, err
 		}
 	}
 	if file.Unlock == config.ByTPM {
-		if kept, _ := os.ReadFile(keptKey); kept != nil {
+		if kept, _ := os.ReadFile(savedKeyPath); kept != nil {
 			if unlocked, err := identity.Unlock(dir.Path(), kept); err == nil {
 				return unlocked, nil
 			}
 		}
 	}
-	return nil, err // without a key that fits, the node waits for the operator's
+	return nil, err // no copy works, so the node waits for an operator to enter the key
 }
 
-// Keeper keeps a copy of the unlock key on the data partition if the node file has "unlock: tpm".
-type Keeper struct {
+// KeySaver maintains the copy of the unlock key on the data partition, for "unlock: tpm" in the node file.
+type KeySaver struct {
 	Keys   *identity.Keystore
 	File   *nodefile.File
 	Logger *slog.Logger
 
-	mu sync.Mutex // held while [keptKey] changes
+	mu sync.Mutex // held while [savedKeyPath] changes
 }
 
-// Update makes the copy follow the keystore and the node file.
-func (k *Keeper) Update() {
+// Update writes or removes the copy, according to the current unlock key and node file.
+func (k *KeySaver) Update() {
 	f := hostos.Findings()
 	if f.Disk == "" {
 		return // only the OS image on a disk has a data partition
@@ -67,19 +69,19 @@ func (k *Keeper) Update() {
 	key := k.Keys.UnlockKey()
 	wanted := key != nil && k.File.Config().Unlock == config.ByTPM
 	var err error
-	// On a partition that the TPM does not protect, the copy would defeat the lock.
+	// Save the key only on a partition that the TPM protects. Anywhere else the copy would defeat autolock.
 	keeps := wanted && hostos.OpensItself(f)
 	initctl.NoteRebootLocks(key != nil && !keeps)
 	if keeps {
-		if kept, _ := os.ReadFile(keptKey); bytes.Equal(kept, key) {
+		if kept, _ := os.ReadFile(savedKeyPath); bytes.Equal(kept, key) {
 			return
 		}
-		if err = durable.ReplaceFile(keptKey, key, 0o600); err == nil {
+		if err = durable.ReplaceFile(savedKeyPath, key, 0o600); err == nil {
 			k.Logger.Info("saved the unlock key on the encrypted data partition")
 		}
 	} else {
 		// Removing it loses no data: at worst the next start waits for the operator's key.
-		if err = os.Remove(keptKey); errors.Is(err, fs.ErrNotExist) {
+		if err = os.Remove(savedKeyPath); errors.Is(err, fs.ErrNotExist) {
 			err = nil
 		}
 	}

@@ -11,19 +11,21 @@ import (
 	"skep/pki/seal"
 )
 
-// A restart that the node itself decides on must not lock it, but one by the user must. The node
-// therefore replaces its own process, and passes the unlock key in a pipe: that is never swapped
-// out, and is gone if the user stops the process. On the OS image the first process restarts the
-// node, and the key waits in a tmpfs. The image has no swap, and its user can only reboot.
+// When the user restarts a node that has autolock, it must come up locked. When the node restarts itself, for example
+// to apply its node file, it must stay unlocked. So the node replaces its own process with exec(2), and passes the
+// unlock key in a pipe. A pipe's buffer is never swapped out, and disappears if the user stops the process.
+//
+// On the OS image the init process restarts the node, so the key is passed in a file on a tmpfs. That is safe,
+// because the image has no swap, and a user can restart the node only by rebooting.
 
 const (
-	// pipeVariable has the number of the pipe's file descriptor.
+	// pipeVariable is the environment variable with the number of the pipe's file descriptor.
 	pipeVariable = "SKEP_HANDOVER_FD"
-	handedKey    = "unlock-key"
+	handoverFile = "unlock-key"
 )
 
-// HandOverInPipe leaves key for the program that replaces this process. It returns an entry for
-// that program's environment.
+// HandOverInPipe writes key into a pipe that stays open across exec(2). It returns the NAME=value entry to add to the
+// new process's environment.
 func HandOverInPipe(key seal.Secret) (variable string, err error) {
 	var ends [2]int
 	if err = unix.Pipe2(ends[:], unix.O_NONBLOCK); err == nil {
@@ -36,9 +38,9 @@ func HandOverInPipe(key seal.Secret) (variable string, err error) {
 	return pipeVariable + "=" + strconv.Itoa(ends[0]), nil
 }
 
-// HandOverInFile leaves key in dir, which must be in memory.
+// HandOverInFile writes key to a file in dir, which must be on a tmpfs.
 func HandOverInFile(dir string, key seal.Secret) error {
-	return os.WriteFile(filepath.Join(dir, handedKey), key, 0o600)
+	return os.WriteFile(filepath.Join(dir, handoverFile), key, 0o600)
 }
 
 // Inherit returns the key of [HandOverInPipe] or nil, and closes the pipe. It must be called
@@ -59,8 +61,8 @@ func Inherit() seal.Secret {
 
 // TakeOver returns the key of [HandOverInFile] or nil, and removes the file.
 func TakeOver(dir string) seal.Secret {
-	path := filepath.Join(dir, handedKey)
-	key, _ := os.ReadFile(path) // there is seldom one
+	path := filepath.Join(dir, handoverFile)
+	key, _ := os.ReadFile(path) // usually there is no such file
 	_ = os.Remove(path)
 	if len(key) != seal.KeySize {
 		return nil

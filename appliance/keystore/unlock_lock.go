@@ -21,32 +21,32 @@ import (
 const (
 	// attemptPause is the shortest time between two attempts to unlock.
 	attemptPause = time.Second
-	// settleTimeout limits how long the answer to an unlock request waits for the swarm.
+	// settleTimeout limits how long an unlock request waits for the node to be back in its swarm.
 	settleTimeout = 5 * time.Second
 )
 
 var errWrongKey = errkind.Errorf(errdefs.ErrUnauthenticated, "swarm could not be unlocked: invalid key provided")
 
-// Lock is the state of a node whose keystore opens only with the unlock key. It ends when
-// a keystore is sent to opened.
+// Lock handles the unlock and leave requests of a locked node. The first request that succeeds sends the open
+// keystore to [Lock.Opened]. The node then opens its other parts, and calls [Lock.Booted].
 type Lock struct {
 	dir    string
 	logger *slog.Logger
-	// leave gives the swarm up, and returns the new keystore of a node in no swarm.
+	// leave leaves the swarm without the key, and returns a new, empty keystore.
 	leave func() (*identity.Keystore, error)
 	// settled returns a channel that closes when the node is back in its swarm.
 	settled func() <-chan struct{}
 
 	mu       chan struct{}      // size 1, a mutex with TryLock: held while a key is tried or the node leaves
 	nextTry  time.Time          // guarded by mu: the earliest time of the next attempt
-	keys     *identity.Keystore // guarded by mu: nil until the lock ends
+	keys     *identity.Keystore // guarded by mu: nil while locked
 	unlocked atomic.Bool
 	opened   chan *identity.Keystore // buffered
 	booted   chan struct{}           // closed when the node serves all of its API
 }
 
-// NewLock returns the lock of the keystore in dir. leave gives the swarm up and returns a new
-// keystore. settled returns a channel that closes when the node is back in its swarm.
+// NewLock returns the Lock for the keystore in dir. leave must leave the swarm without the key and return a new
+// keystore. settled must return a channel that is closed when the node is back in its swarm.
 func NewLock(dir string, leave func() (*identity.Keystore, error), settled func() <-chan struct{}, logger *slog.Logger) *Lock {
 	return &Lock{
 		dir: dir, leave: leave, settled: settled, logger: logger,
@@ -54,10 +54,10 @@ func NewLock(dir string, leave func() (*identity.Keystore, error), settled func(
 	}
 }
 
-// Opened receives the keystore when the lock ends.
+// Opened returns the channel that receives the keystore once it is open.
 func (l *Lock) Opened() <-chan *identity.Keystore { return l.opened }
 
-// Booted is called once, when the node serves all of its API.
+// Booted must be called once, when the node serves its full API. It lets waiting requests return.
 func (l *Lock) Booted() { close(l.booted) }
 
 // State returns the node's state for docker info.
@@ -71,7 +71,7 @@ func (l *Lock) State() swarm.LocalNodeState {
 // Unlock tries a key, and returns when the node is back in its swarm. Concurrent attempts
 // are refused, so that nobody can guess faster than one key per [attemptPause].
 func (l *Lock) Unlock(ctx context.Context, key seal.Secret) error {
-	return l.end(ctx, func() (*identity.Keystore, error) { return l.open(ctx, key) })
+	return l.unlockAndWait(ctx, func() (*identity.Keystore, error) { return l.open(ctx, key) })
 }
 
 // TryKey is like Unlock, but safe to repeat: concurrent attempts wait for their turn, and the right key is accepted
@@ -84,7 +84,7 @@ func (l *Lock) TryKey(ctx context.Context, key seal.Secret) (wasLocked bool, err
 	}
 	wasLocked = !l.unlocked.Load()
 	if wasLocked {
-		err = l.take(func() (*identity.Keystore, error) { return l.open(ctx, key) })
+		err = l.openOnce(func() (*identity.Keystore, error) { return l.open(ctx, key) })
 	} else if subtle.ConstantTimeCompare(key, l.keys.UnlockKey()) != 1 {
 		err = errWrongKey
 	}
@@ -116,18 +116,18 @@ func (l *Lock) open(ctx context.Context, key seal.Secret) (*identity.Keystore, e
 
 // Leave leaves the swarm without the key.
 func (l *Lock) Leave(ctx context.Context) error {
-	return l.end(ctx, l.leave)
+	return l.unlockAndWait(ctx, l.leave)
 }
 
-// end ends the lock with the keystore that open returns. It then waits until the node serves its API and
+// unlockAndWait unlocks the node with the keystore that open returns. It then waits until the node serves its API and
 // is back in its swarm, so that the operator's next command works.
-func (l *Lock) end(ctx context.Context, open func() (*identity.Keystore, error)) error {
+func (l *Lock) unlockAndWait(ctx context.Context, open func() (*identity.Keystore, error)) error {
 	select {
 	case l.mu <- struct{}{}:
 	default:
 		return errkind.Errorf(errdefs.ErrResourceExhausted, "another unlock attempt is in progress: try again in a second")
 	}
-	err := l.take(open)
+	err := l.openOnce(open)
 	<-l.mu
 	if err != nil {
 		return err
@@ -145,8 +145,9 @@ func (l *Lock) end(ctx context.Context, open func() (*identity.Keystore, error))
 	return nil
 }
 
-// take calls open and passes the keystore on, unless an earlier request has done so. The caller holds mu.
-func (l *Lock) take(open func() (*identity.Keystore, error)) error {
+// openOnce calls open and sends the keystore to the node, unless an earlier request has already done so. The caller
+// holds mu.
+func (l *Lock) openOnce(open func() (*identity.Keystore, error)) error {
 	if l.unlocked.Load() {
 		return errkind.Errorf(errdefs.ErrConflict, "swarm is not locked")
 	}
@@ -160,8 +161,8 @@ func (l *Lock) take(open func() (*identity.Keystore, error)) error {
 	return nil
 }
 
-// Hint returns advice for the operator of a node that was never locked and has lost
-// its key file, else "".
+// Hint returns advice for the operator if why means that the keystore's key file is lost or damaged, which looks like
+// autolock but may not be. For any other error it returns "".
 func Hint(why error) string {
 	lost, ok := errors.AsType[*identity.LostKeyError](why)
 	if !ok {

@@ -1,3 +1,3 @@
-// Package program is all that main needs of the node. Only on Linux does it link
-// the node, so the same main is the command line on other systems.
+// Package program is main's only link to the node's code. It imports that code only on Linux, so on macOS and Windows
+// the same main builds just the command line.
 package program

@@ -1,4 +1,4 @@
-// Package backup is the file of skep backup: one line of text, then a sealed stream.
+// Package backup implements the file format of "skep backup": one line of text, followed by an encrypted stream.
 //
 //	skep backup 1 passphrase SALT
 //	skep backup 1 unlock-key SALT

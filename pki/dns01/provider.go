@@ -1,5 +1,6 @@
-// Package dns01 sets and removes the TXT records by which an ACME authority validates names (RFC 8555, 8.4),
-// and waits until a zone's name servers have them. Its errors repeat no credentials.
+// Package dns01 implements the ACME DNS-01 challenge (RFC 8555, 8.4). It sets and removes the TXT records that prove
+// control of a domain to a CA, and waits until the zone's name servers serve them. Its errors never contain
+// credentials.
 //
 // Names are in lower case and have no final dot.
 package dns01

@@ -9,16 +9,16 @@ import (
 	"path/filepath"
 )
 
-// temporary ends the name of a file that is being written.
-const temporary = ".tmp"
+// tempSuffix is appended to the name of a file while it is being written.
+const tempSuffix = ".tmp"
 
-// folder is the data directory.
-type folder struct {
-	dir  *os.File
-	root *os.Root
+// directory reads and durably writes files in the node's data directory.
+type directory struct {
+	dir  *os.File // for fsync and flock
+	root *os.Root // confines file access to the directory
 }
 
-func openFolder(path string) (f folder, err error) {
+func openDirectory(path string) (f directory, err error) {
 	if f.dir, err = os.Open(path); err != nil {
 		return f, err
 	}
@@ -28,12 +28,12 @@ func openFolder(path string) (f folder, err error) {
 	return f, nil
 }
 
-func (f folder) close() error { return errors.Join(f.root.Close(), f.dir.Close()) }
+func (f directory) close() error { return errors.Join(f.root.Close(), f.dir.Close()) }
 
 // path returns the full path of a file, for messages.
-func (f folder) path(name string) string { return filepath.Join(f.dir.Name(), name) }
+func (f directory) path(name string) string { return filepath.Join(f.dir.Name(), name) }
 
-func (f folder) read(name string) ([]byte, error) {
+func (f directory) read(name string) ([]byte, error) {
 	file, err := f.root.Open(name)
 	if err != nil {
 		return nil, err
@@ -46,27 +46,26 @@ func (f folder) read(name string) ([]byte, error) {
 	return b, err
 }
 
-// replace replaces a file by b, atomically and durably. The new file is on the
-// disk and was read back before it gets the name, and the name is on the disk
-// when replace returns.
-func (f folder) replace(name string, b []byte) error {
-	if err := f.write(name+temporary, b); err != nil {
+// replace replaces a file's content with b, atomically and durably. Losing these files loses all of the node's data,
+// so the new file is synced and also read back before it is renamed over the old one.
+func (f directory) replace(name string, b []byte) error {
+	if err := f.write(name+tempSuffix, b); err != nil {
 		return err
 	}
-	back, err := f.read(name + temporary)
+	back, err := f.read(name + tempSuffix)
 	if err != nil {
 		return err
 	}
 	if !bytes.Equal(back, b) {
-		return fmt.Errorf("%s does not read back as it was written", name+temporary)
+		return fmt.Errorf("%s does not read back as it was written", name+tempSuffix)
 	}
-	if err := f.root.Rename(name+temporary, name); err != nil {
+	if err := f.root.Rename(name+tempSuffix, name); err != nil {
 		return err
 	}
 	return f.dir.Sync()
 }
 
-func (f folder) write(name string, b []byte) error {
+func (f directory) write(name string, b []byte) error {
 	file, err := f.root.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
 	if err != nil {
 		return err
@@ -75,8 +74,9 @@ func (f folder) write(name string, b []byte) error {
 	return errors.Join(err, file.Sync(), file.Close())
 }
 
-// setAside renames a damaged file to a free name, by which skep status finds it.
-func (f folder) setAside(name string) error {
+// renameDamaged renames a damaged file to NAME.damaged, or NAME.damaged-N if that exists. "skep status" reports files
+// with such names.
+func (f directory) renameDamaged(name string) error {
 	to := name + ".damaged"
 	for n := 2; ; n++ {
 		if _, err := f.root.Lstat(to); err != nil {
@@ -91,7 +91,7 @@ func (f folder) setAside(name string) error {
 }
 
 // remove removes a file durably.
-func (f folder) remove(name string) error {
+func (f directory) remove(name string) error {
 	if err := f.root.Remove(name); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err
 	}

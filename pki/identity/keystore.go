@@ -16,9 +16,9 @@ import (
 const (
 	keystoreName = "keystore"
 	kekName      = "kek"
-	// lockedName is an empty file that tells a locked keystore from one whose KEK
-	// was lost: the file kekName is missing in both cases. It is created before
-	// autolock is turned on, and removed after autolock is turned off.
+	// lockedName is an empty marker file that distinguishes a locked keystore from one whose KEK was lost, since the
+	// file kekName is missing in both cases. It is created before autolock is turned on, and removed after autolock
+	// is turned off.
 	lockedName = "locked"
 )
 
@@ -44,20 +44,19 @@ func (*LostKeyError) Unwrap() error { return ErrLocked }
 // ErrWrongKey is returned for a key that does not open the keystore.
 var ErrWrongKey = errors.New("invalid key provided")
 
-// ErrFormat is returned for a data directory whose format this program does not
-// support, because a newer one wrote it.
+// ErrFormat is returned for a data directory that a newer version of Skep wrote, in a format that this one cannot
+// read.
 var ErrFormat = errors.New("data directory was written by another version of skep")
 
 // Keystore is the open keystore of a data directory. No other process can open it
 // meanwhile. It is safe for concurrent use.
 //
-// There are two levels of keys. The data encryption keys (DEKs) in the keystore
-// encrypt ("seal") the node's other files. The key encryption key (KEK) encrypts
-// the keystore, and is normally in a file beside it. With autolock the keystore
-// is "locked": the KEK is the swarm's unlock key and is not stored beside it.
+// There are two levels of keys. The data encryption keys (DEKs) in the keystore encrypt ("seal") the node's other
+// files. The key encryption key (KEK) encrypts the keystore, and is normally in a file next to it. With autolock the
+// keystore is "locked": the KEK is the swarm's unlock key, and that file does not exist.
 type Keystore struct {
-	folder               // holds a file lock on the directory, unrelated to autolock
-	ring   *seal.Keyring // over state.DEKs
+	directory               // holds a file lock on the directory, unrelated to autolock
+	ring      *seal.Keyring // over state.DEKs
 
 	mu    sync.Mutex // guards what follows, and the files
 	kek   seal.Secret
@@ -68,13 +67,13 @@ type Keystore struct {
 // dir must exist. If the keystore is locked, the error is [ErrLocked], and
 // [Unlock] opens it.
 func Open(dir string) (*Keystore, error) {
-	return open(dir, (*Keystore).fill)
+	return open(dir, (*Keystore).loadOrCreate)
 }
 
-// fill loads the keystore with the KEK from its file, or creates the keystore. An
-// unusable KEK is not an error at once, because a new or locked keystore needs no
-// such file. reason keeps the problem for the [LostKeyError].
-func (k *Keystore) fill() error {
+// loadOrCreate loads the keystore with the KEK from its file, or creates a keystore if there is none. A missing or
+// damaged KEK file is not an error by itself, because a new or locked keystore has no such file. reason remembers the
+// problem, in case it turns out to be a [LostKeyError].
+func (k *Keystore) loadOrCreate() error {
 	kek, reason := k.read(kekName)
 	switch {
 	case errors.Is(reason, os.ErrNotExist):
@@ -83,7 +82,7 @@ func (k *Keystore) fill() error {
 		return fmt.Errorf("%s: %w", k.path(kekName), reason)
 	case len(kek) == seal.KeySize:
 		k.kek = kek
-	default: // or incomplete: a crash interrupted its creation
+	default: // damaged, or a crash interrupted its creation
 		reason = fmt.Errorf("%s is damaged: it has %d bytes and not %d", k.path(kekName), len(kek), seal.KeySize)
 	}
 	sealed, err := k.read(keystoreName)
@@ -96,13 +95,12 @@ func (k *Keystore) fill() error {
 	if k.kek != nil {
 		err := k.load(sealed)
 		if err == nil {
-			return k.unmark() // left by a crash
+			return k.unmarkLocked() // the keystore is not locked, so any marker was left by a crash
 		}
 		if !errors.Is(err, seal.ErrNoKey) {
 			return err
 		}
-		// The key in the file is from before the lock, or from an unlocking that
-		// was interrupted.
+		// The KEK file is out of date: a crash interrupted turning autolock on or off.
 		reason = fmt.Errorf("the key in %s does not decrypt %s", k.path(kekName), k.path(keystoreName))
 	}
 	if _, err := k.root.Stat(lockedName); err == nil {
@@ -135,31 +133,32 @@ func Unlock(dir string, key seal.Secret) (*Keystore, error) {
 		} else if err != nil {
 			return err
 		}
-		// A crash in Lock may have left the old key.
-		_ = k.mark() // ignore the error: the node must be unlocked anyway
+		// A crash during Lock may have left the old KEK file. It no longer opens anything, so it is safe to remove.
+		_ = k.markLocked() // ignore the error: the node must be unlocked anyway
 		return k.remove(kekName)
 	})
 }
 
-// Abandon replaces a locked keystore by a new one, for a node that has left its
-// swarm. Everything that the old keystore's keys sealed is lost for good.
+// Abandon replaces a locked keystore with a new one, for a node that leaves its swarm without the unlock key.
+// Everything that was encrypted with the old keystore's keys is lost permanently.
 func Abandon(dir string) (*Keystore, error) {
 	return open(dir, func(k *Keystore) error {
-		return k.unlock(State{DEKs: []seal.Secret{seal.NewSecret()}, Left: true})
+		return k.saveWithNewKEK(State{DEKs: []seal.Secret{seal.NewSecret()}, Left: true})
 	})
 }
 
-func open(dir string, fill func(*Keystore) error) (*Keystore, error) {
-	f, err := openFolder(dir)
+// open locks dir against other processes, and calls load to set the keystore's KEK and state.
+func open(dir string, load func(*Keystore) error) (*Keystore, error) {
+	f, err := openDirectory(dir)
 	if err != nil {
 		return nil, fmt.Errorf("open keystore: %w", err)
 	}
-	k := &Keystore{folder: f}
+	k := &Keystore{directory: f}
 	if err = lockDir(f.dir); err != nil {
 		_ = k.Close()
 		return nil, fmt.Errorf("open keystore: another process uses %s: %w", dir, err)
 	}
-	if err = fill(k); err != nil {
+	if err = load(k); err != nil {
 		_ = k.Close()
 		return nil, fmt.Errorf("open keystore: %w", err)
 	}
@@ -223,9 +222,8 @@ func (k *Keystore) UnlockKey() seal.Secret {
 // rotated.
 func (k *Keystore) Keyring() *seal.Keyring { return k.ring }
 
-// Update changes the keystore. When it returns nil, the change is on the disk. If
-// change returns an error, nothing was changed. After an error of the disk the
-// process must end, because the content of the disk is unknown.
+// Update changes the keystore. When it returns nil, the change is durable. If change returns an error, nothing was
+// changed. After an I/O error the process must exit, because it is unknown which state is on the disk.
 //
 // Changes to DEKs, Locked, KEKVersion and StaleKey are ignored. A new Key clears
 // StaleKey.
@@ -236,13 +234,15 @@ func (k *Keystore) Update(change func(*State) error) error {
 	if err := change(&next); err != nil {
 		return err
 	}
-	next.DEKs, next.Locked, next.KEKVersion = k.state.clone().DEKs, k.state.Locked, k.state.KEKVersion
+	next.DEKs = k.state.clone().DEKs
+	next.Locked = k.state.Locked
+	next.KEKVersion = k.state.KEKVersion
 	next.StaleKey = k.state.StaleKey && bytes.Equal(next.Key, k.state.Key)
 	return k.save(k.kek, next)
 }
 
-// RetireDEKs removes all sealing keys but the active one. What they sealed is
-// lost.
+// RetireDEKs deletes all DEKs except the active one. Data that is still encrypted with them becomes unreadable, so
+// the caller must re-encrypt it first.
 func (k *Keystore) RetireDEKs() error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -255,10 +255,9 @@ func (k *Keystore) RetireDEKs() error {
 	return nil
 }
 
-// Lock makes key, an unlock key, the only one that opens the keystore. The node
-// works on until it is restarted. An older version of the keystore's file may
-// still be in free blocks of the disk, so the keys in it must be replaced: there
-// is a new DEK, and the node's TLS key is marked as stale.
+// Lock turns autolock on, or changes the unlock key: from now on only key opens the keystore. The node keeps running
+// until it is restarted. An older version of the keystore's file may still be in free blocks of the disk, so the keys
+// in it must be replaced: Lock adds a new DEK, and marks the node's TLS key as stale.
 //
 // version is the swarm's KEKVersion for this key. It is stored so that the caller
 // can tell later whether the swarm has a newer key.
@@ -268,12 +267,13 @@ func (k *Keystore) Lock(key seal.Secret, version uint64) error {
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	next := k.renewed()
+	next := k.withNewDEK()
 	next.Locked, next.KEKVersion = true, version
-	if err := k.mark(); err != nil {
+	if err := k.markLocked(); err != nil {
 		return fmt.Errorf("lock keystore: %w", err)
 	}
-	// After a crash in between, the old key is left and opens nothing.
+	// Save before removing the old KEK file. A crash between the two leaves a file that no longer opens anything,
+	// whereas the opposite order could leave a keystore that no key opens.
 	if err := k.save(key, next); err != nil {
 		return err
 	}
@@ -291,17 +291,17 @@ func (k *Keystore) Unlocked(version uint64) error {
 		next.KEKVersion = version
 		return k.save(k.kek, next)
 	}
-	next := k.renewed()
+	next := k.withNewDEK()
 	next.Locked, next.KEKVersion = false, version
-	if err := k.unlock(next); err != nil {
+	if err := k.saveWithNewKEK(next); err != nil {
 		return err
 	}
 	k.ring.Rotate(next.DEKs[0])
 	return nil
 }
 
-// Forget removes the node's membership in its swarm for good. The keystore then
-// opens by itself.
+// Forget permanently erases the node's swarm identity, and turns autolock off. It keeps the DEKs, so the node's other
+// files stay readable.
 func (k *Keystore) Forget() error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -309,22 +309,21 @@ func (k *Keystore) Forget() error {
 	if !k.state.Locked {
 		return k.save(k.kek, next)
 	}
-	return k.unlock(next)
+	return k.saveWithNewKEK(next)
 }
 
-// renewed returns a copy of the state with a new active DEK, and with the node's
-// TLS key marked as stale.
-func (k *Keystore) renewed() State {
+// withNewDEK returns a copy of the state with a new active DEK, and with the node's TLS key marked as stale.
+func (k *Keystore) withNewDEK() State {
 	next := k.state.clone()
 	next.DEKs = append([]seal.Secret{seal.NewSecret()}, next.DEKs...)
 	next.StaleKey = len(next.Key) > 0
 	return next
 }
 
-// unlock writes a new KEK to its file and then saves next under that KEK. The
-// keystore must be locked, so that the unlock key still opens it after a crash
-// between the two writes. Otherwise the first write would destroy its only key.
-func (k *Keystore) unlock(next State) error {
+// saveWithNewKEK writes a new KEK to its file and then saves next under that KEK. The keystore must be locked, so
+// that the unlock key still opens it after a crash between the two writes. Otherwise the first write would destroy
+// its only key.
+func (k *Keystore) saveWithNewKEK(next State) error {
 	kek := seal.NewSecret()
 	if err := k.replace(kekName, kek); err != nil {
 		return fmt.Errorf("write keystore: %w", err)
@@ -332,26 +331,26 @@ func (k *Keystore) unlock(next State) error {
 	if err := k.save(kek, next); err != nil {
 		return err
 	}
-	_ = k.unmark() // or at the next start
+	_ = k.unmarkLocked() // on failure, the next start removes the marker
 	return nil
 }
 
-// mark records that the keystore is locked.
-func (k *Keystore) mark() error {
+// markLocked creates the marker file of a locked keystore.
+func (k *Keystore) markLocked() error {
 	if _, err := k.root.Stat(lockedName); err == nil {
 		return nil
 	}
 	return k.replace(lockedName, nil)
 }
 
-func (k *Keystore) unmark() error {
+func (k *Keystore) unmarkLocked() error {
 	if _, err := k.root.Stat(lockedName); err != nil {
 		return nil //nolint:nilerr // there is none
 	}
 	return k.remove(lockedName)
 }
 
-// save writes the state under a key and makes both current.
+// save encrypts next with kek and writes it. On success, both become the keystore's current values.
 func (k *Keystore) save(kek seal.Secret, next State) error {
 	ring, err := keystoreRing(kek)
 	if err != nil {

@@ -28,20 +28,21 @@ const (
 // it, so it is long.
 const serverLife = 10 * 365 * 24 * time.Hour
 
-// PreUnlockIdentity is what a node uses towards its operator while its keystore
-// is locked: the certificate of its admin API, and a key that seals the audit log
-// of that time. Its own key lies beside it on the disk: a thief of the whole disk
-// can impersonate the node to its operator, but opens nothing else with it.
+// PreUnlockIdentity holds the keys that a node needs even while its keystore is locked: the TLS certificate of the
+// admin API, through which the operator sends the unlock key, and a key that encrypts the audit log of the locked
+// node.
+//
+// Its own key is stored in plain text next to it. Somebody who steals the disk can therefore impersonate the node to
+// its operator, but cannot decrypt the node's other files with that key.
 type PreUnlockIdentity struct {
-	folder
+	directory
 	ring       *seal.Keyring
 	machineKey *ecdsa.PrivateKey
 	state      server
 	lost       string
 }
 
-// server is the certificate, in PEM, of the admin API on tcp. It is used when the
-// node file has none.
+// server is the admin API's self-signed TLS certificate and key, in PEM. It is used if the node file specifies none.
 type server struct {
 	Key         seal.Secret `cbor:"key"`
 	Certificate []byte      `cbor:"certificate"`
@@ -50,29 +51,32 @@ type server struct {
 // OpenPreUnlock opens the pre-unlock identity in dir, or makes one. Only one
 // process may have it open.
 func OpenPreUnlock(dir string) (*PreUnlockIdentity, error) {
-	at, err := openFolder(dir)
+	at, err := openDirectory(dir)
 	if err != nil {
 		return nil, fmt.Errorf("open pre-unlock identity: %w", err)
 	}
-	f := &PreUnlockIdentity{folder: at}
+	f := &PreUnlockIdentity{directory: at}
 	if err := f.open(); err != nil {
 		return nil, errors.Join(fmt.Errorf("open pre-unlock identity: %w", err), f.close())
 	}
 	return f, nil
 }
 
-// open sets a damaged file aside and makes a new one. The operator then sees a new
-// certificate, which is better than a node that cannot be reached. A certificate that
-// does not open may be whole, and only its key damaged or lost.
+// open loads the key and the certificate, and creates the key if it is missing.
+//
+// A damaged file is replaced. The operator then sees a new certificate, which is better than a node that cannot be
+// reached. The old file is renamed rather than deleted: a certificate that cannot be decrypted may be intact, with
+// only its key damaged or lost.
 func (f *PreUnlockIdentity) open() error {
 	key, err := f.read(preUnlockKeyName)
 	fresh := errors.Is(err, os.ErrNotExist)
 	if err != nil && !fresh {
 		return fmt.Errorf("%s: %w", f.path(preUnlockKeyName), err)
 	}
-	if !fresh && (len(key) != seal.KeySize || bytes.Count(key, []byte{0}) == len(key)) {
-		f.lose(preUnlockKeyName, fmt.Errorf("it has %d bytes instead of %d, or contains only zeros", len(key), seal.KeySize))
-		if err = f.setAside(preUnlockKeyName); err != nil {
+	allZeros := bytes.Count(key, []byte{0}) == len(key)
+	if !fresh && (len(key) != seal.KeySize || allZeros) {
+		f.noteLost(preUnlockKeyName, fmt.Errorf("it has %d bytes instead of %d, or contains only zeros", len(key), seal.KeySize))
+		if err = f.renameDamaged(preUnlockKeyName); err != nil {
 			return err
 		}
 		fresh = true
@@ -98,14 +102,15 @@ func (f *PreUnlockIdentity) open() error {
 	}
 	err = decrypt(f.ring, preUnlockName, sealed, &f.state)
 	if err == nil || errors.Is(err, ErrFormat) {
-		return err
+		return err // a file from a newer version is not damaged, and must not be replaced
 	}
 	f.state = server{}
-	f.lose(preUnlockName, err)
-	return f.setAside(preUnlockName)
+	f.noteLost(preUnlockName, err)
+	return f.renameDamaged(preUnlockName)
 }
 
-// deriveMachineKey needs no file of its own, so the key survives a rollback to a release that does not know it.
+// deriveMachineKey derives the machine key from the pre-unlock key. Because it has no file of its own, it survives a
+// rollback to a version that does not know about it.
 func deriveMachineKey(secret []byte) (*ecdsa.PrivateKey, error) {
 	scalar, err := hkdf.Key(sha256.New, secret, nil, "skep machine key", 32)
 	if err != nil {
@@ -118,13 +123,13 @@ func deriveMachineKey(secret []byte) (*ecdsa.PrivateKey, error) {
 // MachineKey returns the key by which clients recognise this machine. Only a reset changes it.
 func (f *PreUnlockIdentity) MachineKey() *ecdsa.PrivateKey { return f.machineKey }
 
-func (f *PreUnlockIdentity) lose(name string, why error) {
+func (f *PreUnlockIdentity) noteLost(name string, why error) {
 	if f.lost == "" {
 		f.lost = fmt.Sprintf("%s was damaged (%v): the admin API now has a new TLS certificate", f.path(name), why)
 	}
 }
 
-// Lost names the damaged file and what was lost with it. It is empty if nothing was.
+// Lost describes the damaged file that was replaced at startup, for the operator. It returns "" if there was none.
 func (f *PreUnlockIdentity) Lost() string { return f.lost }
 
 // Close releases the files for another process.
@@ -133,9 +138,8 @@ func (f *PreUnlockIdentity) Close() error { return f.close() }
 // Keyring seals the audit log that is written while the keystore is locked.
 func (f *PreUnlockIdentity) Keyring() *seal.Keyring { return f.ring }
 
-// Server returns the certificate of the admin API on tcp. It makes one at the
-// first call, when the last one has expired, and when it does not cover all hosts
-// (names and addresses).
+// Server returns the admin API's self-signed TLS certificate. It creates a new one if there is none, if the stored
+// one has expired, or if that one does not cover all of hosts (names and addresses).
 func (f *PreUnlockIdentity) Server(hosts []string, now time.Time) (tls.Certificate, error) {
 	if cert, err := tls.X509KeyPair(f.state.Certificate, f.state.Key); err == nil && covers(cert.Leaf, hosts, now) {
 		return cert, nil

@@ -12,17 +12,15 @@ import (
 
 // State is the content of the keystore.
 type State struct {
-	// DEKs seal the node's other files. The first is active; the others only open
-	// what they sealed. Only [Keystore.Lock], [Keystore.Unlocked] and
-	// [Keystore.RetireDEKs] change them.
+	// DEKs are the data encryption keys, which encrypt the node's other files. The first is active; the others only
+	// decrypt older data. Only [Keystore.Lock], [Keystore.Unlocked] and [Keystore.RetireDEKs] change them.
 	DEKs []seal.Secret `cbor:"deks"`
 	// Locked is set if the keystore's own key is an unlock key.
 	Locked bool `cbor:"locked"`
 	// KEKVersion is the cluster's KEKVersion when the keystore's key was set.
 	KEKVersion uint64 `cbor:"kek_version"`
 
-	// ClusterID and NodeID are empty on a node that is in no swarm. RaftID is
-	// empty on one that is no manager.
+	// ClusterID and NodeID are empty if the node is not in a swarm. RaftID is empty if it is not a manager.
 	ClusterID string `cbor:"cluster_id"`
 	NodeID    string `cbor:"node_id"`
 	RaftID    string `cbor:"raft_id"`
@@ -38,14 +36,15 @@ type State struct {
 	DataPathAs  string `cbor:"data_path_as"`
 	// Peers are the last known managers, once for each address. The advertised one comes first.
 	Peers []Peer `cbor:"peers"`
-	// Founding is what the first leader of a new swarm writes into its store. It
-	// is empty after that.
+	// Founding is the initial state that the first leader of a new swarm writes to the store. It is cleared once that
+	// is done.
 	Founding []byte `cbor:"founding"`
 	// Left is set if the node was in a swarm and an operator took it out. The
 	// node file's init and join are then ignored.
 	Left bool `cbor:"left"`
-	// Rehearsal is set if the swarm was restored for practice. The node needs to know that before it
-	// has opened the store. Versions that would not confine such a swarm refuse the field.
+	// Rehearsal is set if the swarm was restored from a backup as a test, and must not affect the outside world. The
+	// node needs to know that before it opens the store. Older versions, which would not isolate such a swarm, reject
+	// a keystore with this field.
 	Rehearsal bool `cbor:"rehearsal,omitempty"`
 
 	// StaleKey is set if Key was stored under a KEK that was replaced: the node
@@ -83,18 +82,17 @@ func (s State) LogValue() slog.Value {
 	return slog.GroupValue(slog.String("cluster", s.ClusterID), slog.String("node", s.NodeID))
 }
 
-// format is the number of the data directory's format. It is increased when a
-// program before the change could not use, or would damage, what a program after
-// it has written.
+// format is the version of the data directory's format. Increase it when an older Skep could not read, or would
+// damage, what a newer one writes.
 const format = 1
 
-// envelope is the content of a sealed file of this package.
+// envelope is the plain text of this package's encrypted files.
 type envelope struct {
 	Format  uint64          `cbor:"format"`
 	Content cbor.RawMessage `cbor:"content"`
 }
 
-// encrypt returns the sealed file for v.
+// encrypt encodes and encrypts v. The same domain is needed to decrypt it.
 func encrypt(ring *seal.Keyring, domain string, v any) ([]byte, error) {
 	mode, err := cbor.CoreDetEncOptions().EncMode()
 	if err != nil {
@@ -111,7 +109,8 @@ func encrypt(ring *seal.Keyring, domain string, v any) ([]byte, error) {
 	return ring.Seal(seal.Domain(domain), plain), nil
 }
 
-// decrypt opens a sealed file. It refuses a newer format.
+// decrypt decrypts and decodes a file into v. It rejects other formats, and unknown fields, which the next write
+// would otherwise drop.
 func decrypt(ring *seal.Keyring, domain string, sealed []byte, v any) error {
 	plain, err := ring.Open(seal.Domain(domain), sealed)
 	if err != nil {

@@ -2,9 +2,9 @@
 //
 //	SWMTKN-1-<SHA-256 of the root certificate>-<secret>
 //
-// Both numbers are in base 36 with leading zeros. By the first, the machine checks
-// the swarm's root certificate before it sends the second. A token has exactly one
-// valid text. Only [Token.Text] returns it: in logs a token is hidden.
+// Both numbers are in base 36 with leading zeros. The joining machine uses the hash to verify the swarm's root
+// certificate before it sends the secret. A token has exactly one valid text form. Only [Token.Text] returns it, so
+// that a token never appears in logs.
 package join
 
 import (

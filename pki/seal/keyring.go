@@ -24,8 +24,8 @@ const (
 	Overhead = headerSize + chacha20poly1305.NonceSizeX + chacha20poly1305.Overhead
 )
 
-// Keyring seals with its active key and opens with any of its keys. It may be
-// used by many goroutines.
+// Keyring seals with its active key and opens with any of its keys. It is safe for concurrent use. A sealed record
+// has this layout:
 //
 //	record = version | algorithm | key ID | nonce | ciphertext
 //
@@ -72,12 +72,13 @@ func (k *Keyring) Secrets() []Secret {
 	return ss
 }
 
-// Rotate makes fresh the active key. The keystore must already have it.
+// Rotate makes fresh the active key. The caller must have saved it in the keystore first, or a crash would leave data
+// that no stored key can open.
 func (k *Keyring) Rotate(fresh Secret) {
 	k.update(func(keys []key) []key { return append([]key{makeKey(fresh)}, keys...) })
 }
 
-// Retire removes all keys but the active one. What they sealed is lost.
+// Retire removes all keys except the active one. Data that was sealed with them can no longer be opened.
 func (k *Keyring) Retire() {
 	k.update(func(keys []key) []key { return keys[:1:1] })
 }
@@ -106,7 +107,7 @@ func (k *Keyring) Seal(domain string, plain []byte) []byte {
 	copy(b[2:], active.id[:])
 	nonce := b[headerSize:]
 	rand.Read(nonce)
-	return active.record.Seal(b, nonce, plain, bound(b[:headerSize], domain))
+	return active.record.Seal(b, nonce, plain, additionalData(b[:headerSize], domain))
 }
 
 // Open returns the data that Seal sealed for this domain.
@@ -118,8 +119,9 @@ func (k *Keyring) Open(domain string, sealed []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	nonce, ct := sealed[headerSize:headerSize+chacha20poly1305.NonceSizeX], sealed[headerSize+chacha20poly1305.NonceSizeX:]
-	plain, err := key.record.Open(nil, nonce, ct, bound(sealed[:headerSize], domain))
+	const nonceEnd = headerSize + chacha20poly1305.NonceSizeX
+	nonce, ct := sealed[headerSize:nonceEnd], sealed[nonceEnd:]
+	plain, err := key.record.Open(nil, nonce, ct, additionalData(sealed[:headerSize], domain))
 	if err != nil {
 		return nil, ErrDamaged
 	}
@@ -146,8 +148,8 @@ func (k *Keyring) find(header []byte) (*key, error) {
 	return nil, ErrNoKey
 }
 
-// bound returns the data that is authenticated with a record. The header's length
-// is fixed, so that no byte can move between it and the domain.
-func bound(header []byte, domain string) []byte {
+// additionalData returns the data that is authenticated together with a record. The header has a fixed length, so the
+// boundary between it and the domain is unambiguous.
+func additionalData(header []byte, domain string) []byte {
 	return append(append(make([]byte, 0, len(header)+len(domain)), header...), domain...)
 }

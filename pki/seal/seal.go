@@ -1,9 +1,10 @@
-// Package seal encrypts the files of a node: it seals records and streams with
-// authenticated encryption. Its keys can be replaced while old data stays readable.
+// Package seal encrypts a node's files at rest. To "seal" is to encrypt and authenticate, and to "open" is to verify
+// and decrypt, as in crypto/cipher. A [Keyring] does both, for small records and for streams. It holds several keys,
+// so that old data stays readable while a key is being rotated.
 //
-// Opening sealed data returns exactly the bytes that were sealed for the same
-// domain, or an error. The domain says what the data is and where it is stored (see
-// [Domain]), so sealed data cannot be moved elsewhere. It is not stored.
+// Data is sealed for a domain: a string that says what the data is and where it is stored (see [Domain]). The domain
+// is authenticated but not stored. Opening with another domain fails, so an attacker cannot swap one sealed file for
+// another.
 //
 // The package writes no files; the keystore (pki/identity) stores the keys. Sealing
 // does not hide the length of data, and does not detect that a file was replaced by

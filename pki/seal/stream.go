@@ -12,8 +12,8 @@ import (
 	"golang.org/x/crypto/chacha20poly1305"
 )
 
-// A stream is sealed in chunks (the STREAM construction), each under the
-// stream's own key and a nonce of its number and whether it is the last:
+// A large file cannot be held in memory, so a stream is sealed in chunks (the STREAM construction). Each stream has
+// its own key, derived from a random salt. A chunk's nonce is its number plus a flag that marks the last chunk:
 //
 //	version | algorithm | key ID | salt | chunk … last chunk
 //
@@ -32,7 +32,7 @@ type stream struct {
 }
 
 func newStream(k *key, header, salt []byte, domain string) stream {
-	s := derive(k.secret, salt, string(bound(header, domain))+"skep stream")
+	s := derive(k.secret, salt, string(additionalData(header, domain))+"skep stream")
 	aead, err := chacha20poly1305.New(s)
 	if err != nil {
 		panic(fmt.Sprintf("make cipher: %v", err)) // only for a key of another length
@@ -40,7 +40,8 @@ func newStream(k *key, header, salt []byte, domain string) stream {
 	return stream{aead: aead}
 }
 
-// nonce is that of the next chunk: 11 bytes of number, 1 byte of whether it is the last.
+// nonce returns the nonce of the next chunk, and advances the counter. It has 11 bytes for the chunk's number, and 1
+// byte that marks the last chunk.
 func (s *stream) nonce(last bool) []byte {
 	n := make([]byte, chacha20poly1305.NonceSize)
 	binary.BigEndian.PutUint64(n[3:], s.chunk)
@@ -81,7 +82,8 @@ func (w *Writer) Write(p []byte) (n int, err error) {
 		}
 		m := min(len(p), chunkSize-len(w.buf))
 		w.buf = append(w.buf, p[:m]...)
-		p, n = p[m:], n+m
+		p = p[m:]
+		n += m
 	}
 	return n, w.err
 }
@@ -112,7 +114,7 @@ func (w *Writer) flush(last bool) {
 func (k *Keyring) NewReader(domain string, r io.Reader) (io.Reader, error) {
 	header := make([]byte, headerSize+saltSize)
 	if _, err := io.ReadFull(r, header); err != nil {
-		return nil, fmt.Errorf("read stream header: %w", short(err))
+		return nil, fmt.Errorf("read stream header: %w", eofAsDamage(err))
 	}
 	key, err := k.find(header[:headerSize])
 	if err != nil {
@@ -147,7 +149,7 @@ func (r *reader) next() {
 	first := r.chunk == 0
 	n, err := io.ReadFull(r.from, r.sealed)
 	if err != nil && !errors.Is(err, io.ErrUnexpectedEOF) {
-		r.err = fmt.Errorf("read encrypted chunk: %w", short(err))
+		r.err = fmt.Errorf("read encrypted chunk: %w", eofAsDamage(err))
 		return
 	}
 	last := err != nil
@@ -170,15 +172,15 @@ func (r *reader) next() {
 	r.rest = plain
 }
 
-// short turns the end of a file where there must be more into damage.
-func short(err error) error {
+// eofAsDamage converts an EOF at a point where more data must follow into [ErrDamaged].
+func eofAsDamage(err error) error {
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
 		return ErrDamaged
 	}
 	return err
 }
 
-// PlainSize is how many bytes a sealed stream of a given length holds.
+// PlainSize returns the length of the plain text in a sealed stream of the given length.
 func PlainSize(sealed int64) int64 {
 	sealed -= headerSize + saltSize
 	chunks := (sealed + sealedSize - 1) / sealedSize

@@ -1,9 +1,8 @@
-// Package diskimage writes images of the OS to disks and to the files of
-// hypervisors, and a machine's node file to the partition SWARM-CONFIG of an image or
-// behind the volume of the ISO.
+// Package diskimage writes Skep's OS image to a disk or to a virtual disk file (raw, qcow2, VHD or VMDK). It can also
+// add a node file, the node's configuration, to an image: on the partition SWARM-CONFIG, or appended to the ISO.
 //
-// It needs no root, no loop device and no other program. If the files do not fit,
-// the partition is not changed.
+// It edits the formats itself, so it needs no root privileges, loop devices or external tools. If the files do not
+// fit, the partition is not changed.
 package diskimage
 
 import (

@@ -1,4 +1,6 @@
-// Package nodefilecmd is skep node-file: it shows and changes the node file of a running node.
+// Package nodefilecmd implements "skep node-file", which shows and changes the configuration of a running node. The
+// node rolls a change back unless it is confirmed, so after sending one, the command reconnects and confirms it
+// (trial.go).
 package nodefilecmd
 
 import (

@@ -1,5 +1,5 @@
-// Package bootentry keeps Skep's entry in the boot menu of a UEFI firmware. Most firmware finds the
-// boot loader of a disk by itself, but some starts an internal disk only if the menu names it.
+// Package bootentry maintains Skep's entry in the UEFI boot menu. Most firmware finds a disk's boot loader by itself,
+// but some boots from an internal disk only if the menu has an entry for it.
 //
 // The formats are those of the UEFI specification's chapters "Boot Manager" and "Device Path Protocol".
 package bootentry

@@ -1,5 +1,6 @@
-// Package devfiles adds to /dev what udev adds on other systems, and what Compose files therefore
-// name: the files of drivers that are loaded on demand, and lasting names for USB serial ports.
+// Package devfiles creates the entries in /dev that udev provides on other systems, and that Compose files therefore
+// rely on: device files for drivers that are loaded on demand, such as /dev/net/tun, and stable names for USB serial
+// ports. The OS image has no udev.
 package devfiles
 
 import (

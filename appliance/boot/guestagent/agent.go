@@ -1,5 +1,5 @@
-// Package guestagent is the part of QEMU's guest agent that Proxmox and libvirt ask for:
-// addresses, shutdown, and freezing file systems for a snapshot.
+// Package guestagent implements the subset of the QEMU guest agent that Proxmox and libvirt use: reporting addresses,
+// shutting down, and freezing file systems for a snapshot.
 //
 // It has no command that runs a program, or reads or writes a file.
 package guestagent

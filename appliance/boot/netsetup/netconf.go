@@ -1,9 +1,9 @@
 // Package netsetup configures the network interfaces of the OS image: addresses, routes, bonds, VLANs
 // and resolv.conf, from the node file, DHCP and router advertisements.
 //
-// It is level-triggered. Every change (new settings, a card, a carrier, a lease) causes
-// one pass that makes the kernel's state equal to the wanted one. A pass removes only what
-// an earlier pass added, so the devices and routes of containers are not touched.
+// It is level-triggered. Every change (new settings, a new interface, a carrier, a lease) triggers one pass that
+// reconciles the kernel's state with the desired state. A pass removes only what an earlier pass added, so the
+// devices and routes of containers are not touched.
 //
 // IPv6 addresses and routes from router advertisements are left to the kernel.
 package netsetup

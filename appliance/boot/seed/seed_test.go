@@ -135,7 +135,7 @@ func TestUserData_HasManyForms(t *testing.T) {
 		"empty":            {head, want{}},
 		"only a host name": {head + "hostname: My_VM.example.com", want{hostname: "My-VM"}},
 		"keys of a file":   {head + nodeFile, want{nodeFile: head + nodeFile}},
-		"mixed keys":       {head + nodeFile + "runcmd: []", want{warning: `others ["runcmd"]`}},
+		"mixed keys":       {head + nodeFile + "runcmd: []", want{warning: `other keys ["runcmd"]`}},
 		"write_files": {head + `packages: [skep]
 write_files:
 - {path: /etc/swarm.yaml, encoding: gz+b64, content: ` + b64(gz(nodeFile)) + `}
@@ -151,7 +151,7 @@ write_files:
 			want{nodeFile: head + nodeFile, hostname: "a"},
 		},
 		"only foreign parts": {message("text/cloud-config-archive\n\n- a", "text/cloud-config\n\n## template: jinja\n{{"), want{warning: "its format is not supported"}},
-		"a wrong part":       {message("text/cloud-config\n\n" + nodeFile + "runcmd: []"), want{warning: `others ["runcmd"]`}},
+		"a wrong part":       {message("text/cloud-config\n\n" + nodeFile + "runcmd: []"), want{warning: `other keys ["runcmd"]`}},
 		"gzip bomb":          {gz(strings.Repeat(" ", 2*maxSize)), want{warning: "larger than"}},
 		"aliases":            {aliases, want{warning: "more than 10000 values"}},
 		"cycle":              {head + "a: &a [*a]", want{warning: "more than 10000 values"}},

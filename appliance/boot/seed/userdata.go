@@ -20,7 +20,7 @@ import (
 
 var (
 	errForeign = errors.New("expected a node file, or a #cloud-config that writes /etc/swarm.yaml")
-	errMixed   = errors.New("it mixes node file keys with the unknown keys")
+	errMixed   = errors.New("it mixes node file keys with the other keys")
 )
 
 // addUserData reads user-data or vendor-data, and adds the values that the seed does not have yet. The data

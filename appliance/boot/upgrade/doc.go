@@ -1,11 +1,11 @@
-// Package upgrade updates the system of the OS image. The disk has room for two systems, called
-// slots, on its EFI system partition (ESP). The package writes an update to the slot that does
-// not run, reads it back, and puts it on trial: the new system has three starts to become
-// healthy, and is then promoted. Otherwise GRUB starts the old one again.
+// Package upgrade implements A/B updates of the OS image. The EFI system partition (ESP) holds two versions of the
+// OS, in two "slots". An update is written to the slot that is not running, read back, and put "on trial": the new
+// version has three boots to become healthy, and is then promoted to be the default. Otherwise GRUB boots the old
+// version again.
 //
-// Invariant: a power cut at any moment leaves a slot that starts. The package never writes
-// to the running slot. It does not write to the other slot either while the running one is
-// on trial. It changes GRUB's state after the whole system is on the disk.
+// Invariant: a power cut at any moment leaves a bootable slot. The package never writes to the running slot, nor to
+// the other slot while the running one is on trial. It changes GRUB's state only after the whole new version is on
+// the disk.
 //
 // Package appliance drains the node and restarts the machine.
 //
@@ -35,7 +35,7 @@
 //	tries used up     A    B    0     A, which clears try and tries
 //	promoted          B    -    -     B
 //
-// proven.go handles a damaged block, and network.go a system that has lost a network card.
+// proven.go handles a damaged block, and network.go a system that has lost a network interface.
 //
 // The files install.go and medium.go write the system to a whole disk, from an image or from the ISO.
 package upgrade
