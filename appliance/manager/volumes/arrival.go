@@ -12,28 +12,29 @@ import (
 	rules "skep/store/volumes"
 )
 
-// A move takes a volume to a new home, the node that has its data and runs its tasks. The move has succeeded only
-// when the tasks run there, so the leader watches their start. Meanwhile the record names the old home in Left, and
-// the time of the change in Arrived.
+// A move gives a volume a new home node, the node that has its data and runs its tasks. The move has succeeded only
+// when the tasks run there, so the leader watches them start. Meanwhile the record has the old home node in Left, and
+// the time of the move in Arrived.
 //
-// There are two ways back. If the new home never opens the volume, the old home's closed directory is reopened. If
-// the new home opens it but the tasks do not start, a second move copies the data back.
+// A move can be undone in two ways. If the new node never opens the volume, the closed directory on the old node is
+// reopened. If the new node opens it but the tasks do not start, a second move copies the data back.
 
 const (
-	// maxRefusals is how many tasks the new home may fail to start. The first may be bad luck.
-	maxRefusals = 2
+	// maxStartFailures is the number of tasks that fail to start on the new home before the move is undone. A single
+	// failure may have nothing to do with the move.
+	maxStartFailures = 2
 	// placeWithin is how long a task may wait for the scheduler after a move.
 	placeWithin = time.Minute
 	// startWithin is how long the start of the tasks is watched. It includes the pull of their images.
 	startWithin = 10 * time.Minute
 )
 
-// followArrival watches a volume after a move, and takes it back to the old home if the new one does not work. Like
-// all methods of a round, it changes only the draft v of the record.
-func (mv *mover) followArrival(v *object.Volume) {
-	// While no task has run there, going back loses nothing, and needs no answer from the new home.
+// watchStartAfterMove watches a volume after a move, and moves it back if the new home does not work. Like all
+// decisions of a pass, it changes only v, the draft of the record.
+func (mv *mover) watchStartAfterMove(v *object.Volume) {
+	// While no task has run there, going back loses nothing, and needs no response from the new home.
 	if old := mv.closedHome(v); old != "" {
-		if failed := v.Error != "" || mv.longAway(v.Home); failed {
+		if failed := v.Error != "" || mv.disconnectedTooLong(v.Home); failed {
 			mv.reopen(v, old)
 			return
 		}
@@ -41,7 +42,7 @@ func (mv *mover) followArrival(v *object.Volume) {
 	if v.Left == "" {
 		return // no move is being watched
 	}
-	started, why := mv.outcome(v)
+	started, why := mv.startOutcome(v)
 	noWayBack := v.Move != nil || mv.gone(v.Left)
 	canMoveBack := mv.up(v.Left) && mv.confirmed(v)
 	switch {
@@ -53,7 +54,7 @@ func (mv *mover) followArrival(v *object.Volume) {
 		mv.moveBack(v, why)
 		return
 	default:
-		return // the outcome is open
+		return // it is too early to say
 	}
 	rules.EndArrival(v)
 }
@@ -74,26 +75,26 @@ func (mv *mover) closedHome(v *object.Volume) string {
 	return ""
 }
 
-// reopen makes the node that a move has left the home again.
+// reopen undoes a move by making the old node the home again.
 func (mv *mover) reopen(v *object.Volume, old string) {
 	why := fmt.Sprintf("%s could not open the volume: %s", mv.name(v.Home), cmp.Or(v.Error, "that node is not connected"))
 	rules.Rehome(v, old, object.OriginHome)
-	// The other node may have begun its epoch without the leader hearing of it. Marking the old home as
-	// chosen has that directory set aside, and no user is asked.
+	// The other node may have activated the volume without the leader learning of it. If the old home is marked as
+	// chosen, that node's directory is set aside, and does not cause a conflict that a user must resolve.
 	rules.Choose(mv.snap, v)
 	rules.NoteFailure(v, why, mv.now)
 }
 
-// outcome reports whether the tasks of a volume have started since its move, or why they cannot. It returns false and
-// "" while it is too early to say.
-func (mv *mover) outcome(v *object.Volume) (started bool, why string) {
+// startOutcome reports whether the tasks of a volume have started since its move, or why they cannot. It returns false
+// and "" while it is too early to say.
+func (mv *mover) startOutcome(v *object.Volume) (started bool, why string) {
 	onNewHome := func(t *object.Task) bool {
 		return slices.ContainsFunc(t.Volumes, func(tv object.TaskVolume) bool { return tv.ID == v.ID && tv.Epoch == v.Epoch })
 	}
 	tasks := mv.tasksOf(v)
 	ran := map[string]bool{} // by service
 	for _, t := range tasks {
-		// An exit code says nothing: a container that cannot be started has one, too.
+		// An exit code does not show that a task has run: a container that cannot be started has one, too.
 		cameUp := t.RunningSince != 0 || t.Status.State == swarm.TaskStateRunning || t.Status.State == swarm.TaskStateComplete
 		if onNewHome(t) && cameUp {
 			ran[t.ServiceID] = true
@@ -118,13 +119,14 @@ func (mv *mover) outcome(v *object.Volume) (started bool, why string) {
 		}
 	}
 	lastTry := refusals > 0 && waiting == 0 // the restart policy makes no further task
-	if refusals >= maxRefusals || lastTry {
+	if refusals >= maxStartFailures || lastTry {
 		return false, cmp.Or(why, "its task has failed")
 	}
 	return waiting == 0 && v.Origin == "", ""
 }
 
-// moveBack begins an ordinary move to the home that was left, so nothing is lost if some task has written.
+// moveBack starts an ordinary move to the previous home. It copies the data, so nothing is lost if a task has written
+// to the volume in the meantime.
 func (mv *mover) moveBack(v *object.Volume, why string) {
 	back := object.VolumeMove{
 		ID: fmt.Sprintf("%s-%d", v.ID, mv.snap.Index), To: v.Left, Phase: object.MoveCopying, Started: mv.now.UnixNano(),

@@ -15,43 +15,47 @@ import (
 	rules "skep/store/volumes"
 )
 
+// This file decides when a volume is backed up, and how many backups a node runs at a time. backupjob.go makes the
+// backups, and verify.go checks that they can be restored.
+
 const (
-	// backupAgain is the pause after a backup that failed, and after damage was found.
-	backupAgain = 15 * time.Minute
-	// A snapshot that exceeds max_pause freezes the tasks for nothing, so the pause after it doubles
-	// up to longestBackOff. uncountedBackOff is for a swarm whose level has no count of failures.
+	// backupRetry is the delay after a failed backup, and after damage was found.
+	backupRetry = 15 * time.Minute
+	// A snapshot that exceeds max_pause has frozen the tasks for nothing, so the delay before the next attempt doubles up
+	// to longestBackOff. uncountedBackOff is used if the swarm's format level is too low to store the number of failures.
 	longestBackOff   = 8 * time.Hour
 	uncountedBackOff = 2 * time.Hour
-	// A node runs few backups at a time. One that takes longer than its turn stops counting towards that
-	// limit. A dump's turn is short, because it may hang in the user's command.
-	dumpTurn  = 15 * time.Second
-	filesTurn = 30 * time.Minute
+	// A node has only a few slots for backups (perNode). A backup that runs for longer than its slot time continues, but
+	// frees its slot, so that it cannot block the others. A dump's slot time is short, because the user's command may
+	// hang.
+	dumpSlotTime  = 15 * time.Second
+	filesSlotTime = 30 * time.Minute
 )
 
-// backupPlanner is the part of a round that decides when backups are made and verified.
+// backupPlanner is the part of a pass that decides when backups are made and verified.
 type backupPlanner struct {
 	*evidence
 	*clock
 }
 
-// noteBackups notes since when a volume's backups are due.
-func (bp *backupPlanner) noteBackups(v *object.Volume) {
+// noteBackupStart records the time from which a volume's backup schedule counts.
+func (bp *backupPlanner) noteBackupStart(v *object.Volume) {
 	needsStart := v.Backup.Since == 0 || inFuture(v.Backup.Since, bp.now)
 	if v.Target != "" && needsStart {
 		v.Backup.Since = bp.now.UnixNano()
 	}
 }
 
-// inFuture reports whether an instant was taken from a clock that has been set right since. Waiting
-// for it could stop the backups for years.
+// inFuture reports whether a timestamp is so far ahead that it must come from a clock that was wrong. Waiting for it
+// could stop the backups for years.
 func inFuture(instant int64, now time.Time) bool { return instant > now.Add(time.Hour).UnixNano() }
 
-// onBackups reports whether a step is a backup or a verification. Those change no directory.
-func (s step) onBackups() bool { return s.action == backup || s.action == verify }
+// isBackupOrVerify reports whether a step is a backup or a verification. Those change no directory.
+func (s step) isBackupOrVerify() bool { return s.action == backup || s.action == verify }
 
 // backupSteps returns the backup and the verification that are due.
 func (bp *backupPlanner) backupSteps(v *object.Volume) (steps []step) {
-	if !bp.inService(v) {
+	if !bp.canBackUp(v) {
 		return nil
 	}
 	due := bp.backupDue(v)
@@ -61,41 +65,42 @@ func (bp *backupPlanner) backupSteps(v *object.Volume) (steps []step) {
 	// A verification that no user has asked for waits while a backup is due. That backup replaces the
 	// newest one, and may remove it.
 	if bp.verifyAsked(v) || (!due && bp.verifyDue(v)) {
-		steps = append(steps, step{action: verify, ref: refOf(v), node: v.Home, terms: termsOf(v, verify)})
+		steps = append(steps, step{action: verify, ref: refOf(v), node: v.Home, settings: backupSettings(v, verify)})
 	}
 	return steps
 }
 
-func (bp *backupPlanner) inService(v *object.Volume) bool {
+func (bp *backupPlanner) canBackUp(v *object.Volume) bool {
 	return bp.confirmed(v) && !rules.Halted(v) && !restoresOnHome(v)
 }
 
-// isBeingChecked reports whether a volume is out of service only until its home's next inventory, as after each step of
-// a move. Its set waits for that, because a backup without it would have no counterpart.
+// isBeingChecked reports whether a volume is unavailable for backups only until its home's next inventory, as it is
+// after each step of a move. The rest of its backup set waits for it, because their backups would otherwise have no
+// matching backup of this volume.
 func (bp *backupPlanner) isBeingChecked(stored *object.Volume) bool {
 	v := bp.byID[stored.ID]
-	return bp.healthy(v) && (!bp.surveyed(v) || !bp.confirmed(v))
+	return bp.healthy(v) && (!bp.polled(v) || !bp.confirmed(v))
 }
 
 // backupStep returns the step that backs up v with the rest of its backup set. If several of them are due, each has such
 // a step, and admitsBackup lets only the first run.
 func (bp *backupPlanner) backupStep(v *object.Volume) step {
-	s := step{action: backup, ref: refOf(v), node: v.Home, terms: termsOf(v, backup)}
+	s := step{action: backup, ref: refOf(v), node: v.Home, settings: backupSettings(v, backup)}
 	var with []string
-	for _, m := range bp.usage.BackupSet(v)[1:] {
-		if m = bp.byID[m.ID]; m.Home == v.Home && bp.surveyed(m) && bp.inService(m) {
+	for _, stored := range bp.usage.BackupSet(v)[1:] {
+		m := bp.byID[stored.ID]
+		if m.Home == v.Home && bp.polled(m) && bp.canBackUp(m) {
 			with = append(with, m.ID)
-			s.terms += termsOf(m, backup)
+			s.settings += backupSettings(m, backup)
 		}
 	}
 	s.with = strings.Join(with, " ")
 	return s
 }
 
-// termsOf returns the settings of a backup or a verification as one string. If it changes, the running
-// step is interrupted and begins anew. So a user who corrects a command that hangs does not have to wait
-// for its time limit.
-func termsOf(v *object.Volume, a action) string {
+// backupSettings returns the settings of a backup or a verification as one string. If they change, the running step is
+// cancelled and starts again. A user who corrects a command that hangs therefore does not have to wait for its timeout.
+func backupSettings(v *object.Volume, a action) string {
 	o := v.Options
 	if a == backup {
 		return fmt.Sprintf("%q", []string{v.Target, o["dump"], o["timeout"]})
@@ -104,21 +109,21 @@ func termsOf(v *object.Volume, a action) string {
 	return fmt.Sprintf("%q %t", []string{v.Target, o["restore"], o["verify"], o["timeout"], o["verify_every"], o["verify_rate"]}, asked)
 }
 
-// backupObsolete reports whether a backup or a verification is to be interrupted.
+// backupObsolete reports whether a backup or a verification should be cancelled.
 func backupObsolete(batch []*object.Volume, s step) bool {
-	var terms strings.Builder
+	var settings strings.Builder
 	for _, v := range batch {
 		if v == nil || rules.Halted(v) {
 			return true
 		}
-		terms.WriteString(termsOf(v, s.action))
+		settings.WriteString(backupSettings(v, s.action))
 	}
 	givesWay := s.action == verify && batch[0].Move != nil
-	return givesWay || s.terms != terms.String()
+	return givesWay || s.settings != settings.String()
 }
 
-// backupDue reports whether a backup is asked for, is due, or is to be tried again. Due times that
-// were missed become one.
+// backupDue reports whether a backup was requested, is scheduled, or should be retried. Several missed scheduled times
+// result in one backup.
 func (bp *backupPlanner) backupDue(v *object.Volume) bool {
 	b := &v.Backup
 	o := rules.OptionsOf(v)
@@ -136,10 +141,10 @@ func (bp *backupPlanner) backupDue(v *object.Volume) bool {
 		if bp.elapsed(b.Tried, backOff(b.Failures)) {
 			return true
 		}
-	case lastIsNoGood && bp.elapsed(b.Tried, backupAgain):
+	case lastIsNoGood && bp.elapsed(b.Tried, backupRetry):
 		return true
-	case newDamage && bp.elapsed(b.DamageFound, backupAgain):
-		return true // the backup mends it
+	case newDamage && bp.elapsed(b.DamageFound, backupRetry):
+		return true // a backup repairs the repository
 	}
 	return bp.reached(o.Schedule.Next(time.Unix(0, max(b.Since, b.Tried))))
 }
@@ -148,43 +153,44 @@ func backOff(failures int) time.Duration {
 	if failures <= 0 {
 		return uncountedBackOff
 	}
-	return min(backupAgain<<min(failures-1, 8), longestBackOff)
+	return min(backupRetry<<min(failures-1, 8), longestBackOff)
 }
 
-// admitsBackup is admits for a backup or a verification. They run beside the volume's other steps.
-func (k *keeper) admitsBackup(r *round, s step) bool {
+// admitsBackup reports whether a backup or a verification may start now. Unlike in [controller.admits], the volume's
+// other steps do not matter, because these two change no directory.
+func (ctl *controller) admitsBackup(p *pass, s step) bool {
 	ahead := 0
-	for o, j := range k.jobs {
+	for o, j := range ctl.jobs {
 		if o.node != s.node || o.action != s.action {
 			continue
 		}
 		if slices.ContainsFunc(o.ids(), func(id string) bool { return slices.Contains(s.ids(), id) }) {
 			return false
 		}
-		// A backup that has used up its turn no longer counts.
-		if s.action == verify || !r.reached(j.began.Add(turnOf(j.v))) {
+		// A backup that has exceeded its slot time no longer counts.
+		if s.action == verify || !p.reached(j.began.Add(slotTimeOf(j.v))) {
 			ahead++
 		}
 	}
 	if s.action == verify {
 		// One at a time, so that verify_rate also limits the node. One that a user waits for is not delayed.
-		return ahead == 0 || r.backups.verifyAsked(r.byID[s.ref.ID])
+		return ahead == 0 || p.backups.verifyAsked(p.byID[s.ref.ID])
 	}
 	return ahead < perNode
 }
 
-func turnOf(v *object.Volume) time.Duration {
+func slotTimeOf(v *object.Volume) time.Duration {
 	if rules.OptionsOf(v).Dump != "" {
-		return dumpTurn
+		return dumpSlotTime
 	}
-	return filesTurn
+	return filesSlotTime
 }
 
 func noChange(*object.Volume, time.Time) {}
 
-// lookAtTarget compares the backups that the target has with those that a status names. Damage is no
-// error: a backup mends it.
-func (j *job) lookAtTarget(ctx context.Context, repo volumerpc.Repository, known object.BackupStatus) (effect, error) {
+// checkTarget lists the backups in the target, and returns an effect that corrects the record, whose status was known
+// when the list was requested. A damaged repository is not an error here, because the next backup repairs it.
+func (j *job) checkTarget(ctx context.Context, repo volumerpc.Repository, known object.BackupStatus) (effect, error) {
 	list, err := j.nodes.Backups(ctx, j.node, repo)
 	switch {
 	case isDamage(err):
@@ -195,12 +201,12 @@ func (j *job) lookAtTarget(ctx context.Context, repo volumerpc.Repository, known
 	return func(v *object.Volume, now time.Time) { rules.NoteHistory(v, known, list, now) }, nil
 }
 
-// isDamage reports whether an error says that the repository is damaged. Nodes of an earlier version
-// say so only in its text.
+// isDamage reports whether an error says that the repository is damaged. Older nodes say so only in the error's text.
 func isDamage(err error) bool {
-	return errdefs.IsDataLoss(err) || strings.Contains(text(err), "the repository is damaged")
+	return errdefs.IsDataLoss(err) || strings.Contains(errorText(err), "the repository is damaged")
 }
 
+// noteDamage records err in b if it says that the repository is damaged.
 func noteDamage(b *object.BackupStatus, err error, now time.Time) {
 	if !isDamage(err) {
 		return
@@ -208,9 +214,10 @@ func noteDamage(b *object.BackupStatus, err error, now time.Time) {
 	if b.Damage == "" {
 		b.DamageFound = now.UnixNano()
 	}
-	b.Damage = text(err)
+	b.Damage = errorText(err)
 }
 
+// repository returns a volume's repository in a backup target. target is the name of the secret that describes it.
 func repository(s *store.Snapshot, target, volume string) (volumerpc.Repository, error) {
 	for secret := range s.Secrets.By(store.ByName, target) {
 		return volumerpc.Repository{Target: secret.Spec.Data, Volume: volume}, nil
@@ -218,7 +225,7 @@ func repository(s *store.Snapshot, target, volume string) (volumerpc.Repository,
 	return volumerpc.Repository{}, fmt.Errorf("there is no secret %s that describes the backup target", target)
 }
 
-// noteProgress writes the bytes of a move or a backup into the record.
+// noteProgress writes the progress of a move or a backup into the record.
 func (j *job) noteProgress(v *object.Volume, _ time.Time) {
 	if j.action == backup {
 		v.Backup.Done = j.done.Load()

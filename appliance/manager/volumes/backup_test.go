@@ -18,7 +18,7 @@ import (
 
 // backedUp returns the round at noon of a swarm at a level, with the volume pg on a. Its last backup
 // was due, and made, at 03:00.
-func backedUp(t *testing.T, level object.Format, change func(*object.Volume)) (*round, *object.Volume) {
+func backedUp(t *testing.T, level object.Format, change func(*object.Volume)) (*pass, *object.Volume) {
 	t.Helper()
 	v := &object.Volume{ID: "id", Name: "pg", Home: "a", Epoch: 1, Target: "offsite", Options: map[string]string{"backup": "offsite"}}
 	v.Backup = object.BackupStatus{Since: ago(900 * time.Hour), Tried: ago(9 * time.Hour), Last: &object.Backup{ID: "last", Size: 1e6}}
@@ -33,8 +33,8 @@ func backedUp(t *testing.T, level object.Format, change func(*object.Volume)) (*
 		tx.Create(v)
 	})
 	d := newDisks()
-	d.put("a", survey{Inventory: (&world{disks: "a:home/1"}).inventory("a")})
-	r := newRound(s.Snapshot(), d, noon)
+	d.put("a", nodeInventory{Inventory: (&world{disks: "a:home/1"}).inventory("a")})
+	r := newPass(s.Snapshot(), d, noon)
 	return r, r.byID["id"]
 }
 
@@ -93,7 +93,7 @@ func TestBackupSteps_AreDue(t *testing.T) {
 func TestAdmits_ABackupBesideDumpsThatHang(t *testing.T) {
 	r, v := backedUp(t, 4, func(v *object.Volume) { v.Options["dump"] = "sleep 1d" })
 	for age, want := range map[time.Duration]bool{time.Second: false, time.Minute: true} {
-		k := &keeper{jobs: map[step]*job{}}
+		k := &controller{jobs: map[step]*job{}}
 		for _, id := range []string{"one", "two"} {
 			k.jobs[step{action: backup, ref: volumerpc.Ref{ID: id}, node: "a"}] = &job{v: v, began: noon.Add(-age)}
 		}
@@ -126,7 +126,7 @@ func (n *replying) Verify(context.Context, string, volumerpc.Trial) (volumerpc.P
 	return volumerpc.Proof{Backup: *n.made}, n.err
 }
 
-func (n *replying) perform(t *testing.T, r *round, v *object.Volume, a action) *replying {
+func (n *replying) perform(t *testing.T, r *pass, v *object.Volume, a action) *replying {
 	t.Helper()
 	if n.has == nil {
 		for _, b := range []*object.Backup{v.Backup.Proved, v.Backup.Last, n.made} {

@@ -14,8 +14,8 @@ import (
 	rules "skep/store/volumes"
 )
 
-// One step backs up all volumes of a backup set ([rules.Usage.BackupSet]), in one request to their home. Each volume
-// has its own outcome in its record.
+// The volumes of a backup set ([rules.Usage.BackupSet]) must be backed up at the same point in time. One step therefore
+// backs up all of them, in one request to their home node. Each volume's result goes into its own record.
 
 // backupAttempt is one volume's part of such a step.
 type backupAttempt struct {
@@ -35,12 +35,13 @@ func (j *job) backup(ctx context.Context) (effect, error) {
 	var ready []*backupAttempt
 	for _, v := range append([]*object.Volume{j.v}, j.companions()...) {
 		a := j.prepareBackup(ctx, v)
-		if all[v.ID] = a; !a.tried {
+		all[v.ID] = a
+		if !a.tried {
 			ready = append(ready, a)
 		}
 	}
-	// A volume that is backed up without the rest of its set keeps all backups. Its new one could otherwise displace the
-	// one that fits the newest of the others.
+	// If part of the set is missing, retention is turned off (the zero Keep keeps everything). The new backups could
+	// otherwise displace the ones that match the newest backup of the missing volume.
 	set := slices.DeleteFunc(rules.NewUsage(j.snap).BackupSet(j.v), func(m *object.Volume) bool { return m.Home == "" })
 	if len(ready) < len(set) {
 		for _, a := range ready {
@@ -53,9 +54,9 @@ func (j *job) backup(ctx context.Context) (effect, error) {
 		if errors.Is(a.err, volumerpc.ErrUnconfirmed) {
 			return nil, a.err // nothing was tried, and the backup is still due when the home is confirmed
 		}
-		// A mend, and the discovery of damage, change the flaws of earlier backups.
-		if mended := a.req.Mend && a.made != nil; mended || isDamage(a.err) {
-			a.noteAfter, _ = j.lookAtTarget(ctx, a.req.Repository, object.BackupStatus{Last: a.made, Proved: a.v.Backup.Proved})
+		// A repair, or newly found damage, changes which older backups are usable, so the target is listed again.
+		if repaired := a.req.Mend && a.made != nil; repaired || isDamage(a.err) {
+			a.noteAfter, _ = j.checkTarget(ctx, a.req.Repository, object.BackupStatus{Last: a.made, Proved: a.v.Backup.Proved})
 		}
 		err = cmp.Or(err, a.err)
 	}
@@ -71,14 +72,14 @@ func (j *job) prepareBackup(ctx context.Context, v *object.Volume) *backupAttemp
 	// The target is checked for lost backups first. Afterwards that could not be seen: a backup makes a new
 	// repository in a target that was emptied, and retention may remove the last backup.
 	if a.err == nil && v.Backup.Last != nil {
-		a.noteBefore, a.err = j.lookAtTarget(ctx, a.req.Repository, v.Backup)
+		a.noteBefore, a.err = j.checkTarget(ctx, a.req.Repository, v.Backup)
 	}
 	a.tried = a.err != nil
 	return a
 }
 
-// requestBackups has the home back up the volumes. A home of an earlier version backs up only the first volume of a
-// request, and is then asked for each of the others that is due.
+// requestBackups asks the home node to back up the volumes. An older node backs up only the first volume of a request,
+// and then gets a separate request for each other volume that is due.
 func (j *job) requestBackups(ctx context.Context, attempts []*backupAttempt) {
 	due := slices.DeleteFunc(slices.Clone(attempts), func(a *backupAttempt) bool { return a.req.Optional })
 	optional := slices.DeleteFunc(slices.Clone(attempts), func(a *backupAttempt) bool { return !a.req.Optional })
@@ -95,7 +96,7 @@ func (j *job) requestBackups(ctx context.Context, attempts []*backupAttempt) {
 				req.MaxPause, _ = rules.NewUsage(j.snap).Limits(first.v)
 			}
 		} else if due[0].made == nil {
-			req.Keep = backupspec.Keep{} // The home may be a current one that was out of reach, and this backup is alone.
+			req.Keep = backupspec.Keep{} // The first request may have failed on a current node, and then this backup is not part of a set.
 		}
 		req.Report = func(id string, made *object.Backup, err error) {
 			for _, a := range attempts {
@@ -111,7 +112,8 @@ func (j *job) requestBackups(ctx context.Context, attempts []*backupAttempt) {
 
 // noteBackup writes the outcome of an attempt into the record of its volume.
 func (j *job) noteBackup(a *backupAttempt, v *object.Volume, now time.Time) {
-	b, before := &v.Backup, a.v.Backup
+	b := &v.Backup
+	before := a.v.Backup // the status when the step started
 	b.Done = 0
 	b.Total = 0
 	if !a.tried || v.Target != a.v.Target {
@@ -126,10 +128,10 @@ func (j *job) noteBackup(a *backupAttempt, v *object.Volume, now time.Time) {
 		b.Failures = 0
 	}
 	if a.made != nil {
-		// A node that reports the series has mended the repository as asked, and read the backup back.
-		mended := a.req.Mend && a.made.Series != ""
+		// A node that reports the series has repaired the repository as asked, and read the backup back.
+		repaired := a.req.Mend && a.made.Series != ""
 		damagedAgain := b.DamageFound != before.DamageFound || isDamage(a.err)
-		if mended && !damagedAgain {
+		if repaired && !damagedAgain {
 			b.Damage = ""
 			b.DamageFound = 0
 		}
@@ -168,7 +170,7 @@ func (j *job) backupRequest(v *object.Volume) (volumerpc.BackupRequest, error) {
 	if b.Proved != nil {
 		req.Proved = b.Proved.ID
 	}
-	// A node of an earlier version cannot tell good backups from others, so it removes none while that matters.
+	// An older node cannot tell good backups from bad ones, so it must not remove any while the difference matters.
 	someAreBetter := b.Emptied || b.Damage != "" || b.Proved != nil
 	if !rules.TriesBackups(j.snap, j.node) && someAreBetter {
 		req.Keep = backupspec.Keep{}

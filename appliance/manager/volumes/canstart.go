@@ -18,29 +18,29 @@ import (
 	rules "skep/store/volumes"
 )
 
-// A copy of a volume is of use only on a node where the volume's tasks can start. cannotStart decides that for the
-// choice of a standby, a failover, a drain and the forecast. The store has most of the answer, and the scheduler's own
-// filter reads it. But only a node knows whether it has the paths of bind mounts and can get the images, so the loop
-// keeps asking (errands.go). An answer may be a minute old, so prepare asks again before a task is stopped or writes
-// are given up.
+// A copy of a volume is useful only on a node where the volume's tasks can start. whyCannotStart checks that, for the
+// choice of a standby, a failover, a drain and the simulation of a node's loss. Most of the answer is in the store, and
+// comes from the scheduler's own filter. But only the node knows whether it has the sources of bind mounts and can pull
+// the images, so the loop keeps asking it (background.go). A response may be a minute old, so prepareNode asks again
+// before a task is stopped or writes are given up.
 
 const (
-	// findAgain is how long a node's answer that it has a path stands, and missAgain the answer that it has not.
-	findAgain = time.Minute
-	missAgain = 5 * time.Second
+	// pathFoundTTL is how long a node's response is cached if it has the path, and pathMissingTTL if it does not.
+	pathFoundTTL   = time.Minute
+	pathMissingTTL = 5 * time.Second
 	// maxSearched is how many nodes are asked for a path in advance, besides those that have a copy.
 	maxSearched = 50
 )
 
-// cannotStart returns why the tasks of a group of volumes could not start on a node that had their data, or "".
-// ahead are the tasks of other groups that get the node's resources first. What the node has not answered yet is no
-// obstacle.
-func (e *evidence) cannotStart(group []*object.Volume, node string, ahead []*object.Task) string {
-	return cmp.Or(e.missingPath(group, node), e.unschedulable(group, node, ahead), e.missingImage(group, node))
+// whyCannotStart returns why the tasks of a group of volumes could not start on a node that had their data, or "".
+// ahead are the tasks of other groups that get the node's resources first. A check whose result is still pending counts
+// as passed.
+func (e *evidence) whyCannotStart(group []*object.Volume, node string, ahead []*object.Task) string {
+	return cmp.Or(e.missingPath(group, node), e.whySchedulerRefuses(group, node, ahead), e.missingImage(group, node))
 }
 
-// unschedulable is the part of cannotStart that the store answers.
-func (e *evidence) unschedulable(group []*object.Volume, node string, ahead []*object.Task) string {
+// whySchedulerRefuses is the part of whyCannotStart that needs only the store.
+func (e *evidence) whySchedulerRefuses(group []*object.Volume, node string, ahead []*object.Task) string {
 	n, ok := e.snap.Nodes.Get(node)
 	if !ok {
 		return "it is not in the swarm"
@@ -54,7 +54,7 @@ func (e *evidence) unschedulable(group []*object.Volume, node string, ahead []*o
 	return scheduler.Unfit(e.snap, n, slices.DeleteFunc(ahead, isThere), slices.DeleteFunc(e.wantedTasks(group), isThere))
 }
 
-// revisions returns those of the services that mount a group of volumes.
+// revisions returns the revisions of the services that mount a group of volumes.
 func (e *evidence) revisions(group []*object.Volume) (all []*object.Revision) {
 	for _, v := range group {
 		all = append(all, revisionsOf(e.snap, e.usage, v)...)
@@ -66,7 +66,8 @@ func (e *evidence) revisions(group []*object.Volume) (all []*object.Revision) {
 func (e *evidence) missingPath(group []*object.Volume, node string) string {
 	for _, rev := range e.revisions(group) {
 		for _, source := range sourcesOn(e.snap, rev, node) {
-			there, atHome := e.results[errandKey{findPath, node, source}].found, e.results[errandKey{findPath, group[0].Home, source}].found
+			there := e.results[bgKey{findPath, node, source}].found
+			atHome := e.results[bgKey{findPath, group[0].Home, source}].found
 			bothKnown := there != "" && atHome != "" && atHome != volumerpc.PathMissing
 			switch {
 			case there == volumerpc.PathMissing:
@@ -79,7 +80,8 @@ func (e *evidence) missingPath(group []*object.Volume, node string) string {
 	return ""
 }
 
-// missingMount is missingPath, but also names a node that a deploy has excluded for a path, and that has it by now.
+// missingMount is like missingPath, but also rejects a node that has the path now, if the last deploy excluded the node
+// because the path was missing then.
 func (e *evidence) missingMount(group []*object.Volume, node string) string {
 	if why := e.missingPath(group, node); why != "" {
 		return why
@@ -98,7 +100,7 @@ func (e *evidence) missingMount(group []*object.Volume, node string) string {
 func (e *evidence) pendingPath(group []*object.Volume, node string) string {
 	for _, rev := range e.revisions(group) {
 		for _, source := range sourcesOn(e.snap, rev, node) {
-			if _, ended := e.results[errandKey{findPath, node, source}]; !ended {
+			if _, ended := e.results[bgKey{findPath, node, source}]; !ended {
 				return fmt.Sprintf("%s has not confirmed yet that it has %s", e.name(node), source)
 			}
 		}
@@ -119,8 +121,9 @@ func sourcesOn(s *store.Snapshot, rev *object.Revision, node string) []string {
 	return bindpaths.SourcesOn(rev.Service, &rev.Spec, n)
 }
 
-// pathErrands returns an errand for each source of a bind mount and each node that may become the home of its volumes.
-func (e *evidence) pathErrands() (all []errand) {
+// pathRequests returns a request to check each bind mount's source on each node that may become the home of the
+// service's volumes.
+func (e *evidence) pathRequests() (all []bgRequest) {
 	for _, v := range e.drafts {
 		revs := slices.DeleteFunc(revisionsOf(e.snap, e.usage, v), func(rev *object.Revision) bool { return !bindpaths.HasAny(&rev.Spec) })
 		if len(revs) == 0 {
@@ -133,7 +136,7 @@ func (e *evidence) pathErrands() (all []errand) {
 		for _, node := range nodes {
 			for _, rev := range revs {
 				for _, source := range sourcesOn(e.snap, rev, node) {
-					all = append(all, errand{errandKey: errandKey{findPath, node, source}, again: findAgain})
+					all = append(all, bgRequest{bgKey: bgKey{findPath, node, source}, again: pathFoundTTL})
 				}
 			}
 		}
@@ -141,7 +144,7 @@ func (e *evidence) pathErrands() (all []errand) {
 	return all
 }
 
-// possibleHomes returns the nodes that are up and have a copy of v, and a limited number of others that take tasks.
+// possibleHomes returns the nodes that are up and have a copy of v, and a limited number of others that accept tasks.
 func (e *evidence) possibleHomes(v *object.Volume) (nodes []string) {
 	for n := range e.snap.Nodes.All() {
 		isSearched := n.Spec.Availability == swarm.NodeAvailabilityActive && len(nodes) < maxSearched
@@ -153,7 +156,8 @@ func (e *evidence) possibleHomes(v *object.Volume) (nodes []string) {
 	return nodes
 }
 
-// statPath asks a node for a path. Version 1.1.0 cannot be asked, and is taken to have it.
+// statPath asks a node what it has at a path. Version 1.1.0 does not support the request, and is assumed to have the
+// path.
 func statPath(ctx context.Context, nodes volumerpc.Nodes, node, source string) (volumerpc.PathKind, error) {
 	found, err := nodes.Stat(ctx, node, source)
 	if errdefs.IsNotImplemented(err) {
@@ -162,8 +166,9 @@ func statPath(ctx context.Context, nodes volumerpc.Nodes, node, source string) (
 	return found, err
 }
 
-// prepare has a node pull the images of a volume's services, and fails unless it also has their bind mounts' sources.
-func prepare(ctx context.Context, nodes volumerpc.Nodes, s *store.Snapshot, v *object.Volume, node string) error {
+// prepareNode makes a node pull the images of a volume's services, and fails if the source of one of their bind mounts
+// is missing there.
+func prepareNode(ctx context.Context, nodes volumerpc.Nodes, s *store.Snapshot, v *object.Volume, node string) error {
 	name := rules.NodeName(s, node)
 	for _, rev := range revisionsOf(s, rules.NewUsage(s), v) {
 		for _, source := range sourcesOn(s, rev, node) {
@@ -175,7 +180,7 @@ func prepare(ctx context.Context, nodes volumerpc.Nodes, s *store.Snapshot, v *o
 				return fmt.Errorf("%s is not eligible because %s", name, noPath(rev, source))
 			}
 		}
-		// A node of an earlier version pulls when the task starts.
+		// An older node pulls when the task starts.
 		if err := nodes.Fetch(ctx, node, rev); err != nil && !errdefs.IsNotImplemented(err) {
 			return fmt.Errorf("%s cannot get the image of service %s: %w", name, rev.Service.Name, err)
 		}

@@ -18,8 +18,8 @@ import (
 )
 
 // forRevision gives the results for images the key of the only service's revision.
-func forRevision(r *round, results map[errandKey]result) map[errandKey]result {
-	keyed := map[errandKey]result{}
+func forRevision(r *pass, results map[bgKey]bgResult) map[bgKey]bgResult {
+	keyed := map[bgKey]bgResult{}
 	for key, res := range results {
 		if key.purpose == fetchImage {
 			key.subject = r.revisions(r.drafts)[0].Key()
@@ -35,12 +35,12 @@ func withConfig(spec *swarm.ServiceSpec) {
 }
 
 // answers returns the results of nodes that are "fit", or have "no path", "a directory" or "no image".
-func answers(nodes map[string]string) map[errandKey]result {
-	all := map[errandKey]result{}
+func answers(nodes map[string]string) map[bgKey]bgResult {
+	all := map[bgKey]bgResult{}
 	kinds := map[string]volumerpc.PathKind{"no path": volumerpc.PathMissing, "a directory": volumerpc.PathDirectory}
 	for node, answer := range nodes {
-		all[errandKey{findPath, node, "/srv/db.conf"}] = result{found: cmp.Or(kinds[answer], volumerpc.PathFile)}
-		all[errandKey{fetchImage, node, ""}] = result{err: map[string]string{"no image": "denied"}[answer]}
+		all[bgKey{findPath, node, "/srv/db.conf"}] = bgResult{found: cmp.Or(kinds[answer], volumerpc.PathFile)}
+		all[bgKey{fetchImage, node, ""}] = bgResult{err: map[string]string{"no image": "denied"}[answer]}
 	}
 	return all
 }
@@ -68,7 +68,7 @@ func TestRule_AStandbyIsANodeWhereTheTaskCanStart(t *testing.T) {
 	}
 
 	r := twoVolumes{pg: onB, spec: withConfig, results: answers(nodes{"b": "no image"})}.settle(t)
-	if !slices.ContainsFunc(r.guardian.errands(), func(e errand) bool { return e.purpose == fetchImage && e.node == "c" }) {
+	if !slices.ContainsFunc(r.failovers.bgRequests(), func(e bgRequest) bool { return e.purpose == fetchImage && e.node == "c" }) {
 		t.Error("no other node tries the image")
 	}
 	r = twoVolumes{nodes: nodes{"a": "drain"}, spec: withConfig, results: answers(nodes{"b": "no path"})}.settle(t)
@@ -81,7 +81,7 @@ func TestRule_AStandbyIsANodeWhereTheTaskCanStart(t *testing.T) {
 		withConfig(spec)
 		spec.TaskTemplate.RestartPolicy = &swarm.RestartPolicy{Condition: swarm.RestartPolicyConditionNone}
 	}, swarm.TaskStateComplete)
-	seeded.results = map[errandKey]result{{findPath, "b", "/srv/db.conf"}: {found: volumerpc.PathMissing}}
+	seeded.results = map[bgKey]bgResult{{findPath, "b", "/srv/db.conf"}: {found: volumerpc.PathMissing}}
 	if got, want := seeded.outcome(t), "first is held: ready"; got != want {
 		t.Errorf("with a service that has completed: got %q, want %q", got, want)
 	}
@@ -101,7 +101,7 @@ func TestRule_AStandbyIsANodeWhereTheTaskCanStart(t *testing.T) {
 	}
 }
 
-func TestGuard_ReportsAMountThatRulesAFailoverOutAtOnce(t *testing.T) {
+func TestUpdateLease_ReportsAMountThatRulesAFailoverOutAtOnce(t *testing.T) {
 	pg := object.Volume{Options: map[string]string{"copies": "2", "failover": "auto"}}
 	for onC, atOnce := range map[string]bool{"no path": true, "fit": false} {
 		v := twoVolumes{pg: pg, spec: withConfig, results: answers(map[string]string{"b": "no path", "c": onC})}.settle(t).byID["id"]
@@ -138,7 +138,7 @@ func (n pathNodes) Stat(context.Context, string, string) (volumerpc.PathKind, er
 
 func (pathNodes) Fetch(context.Context, string, *object.Revision) error { return nil }
 
-func TestPrepare_AsksForThePathsAgain(t *testing.T) {
+func TestPrepareNode_AsksForThePathsAgain(t *testing.T) {
 	r := twoVolumes{spec: withConfig}.settle(t)
 	for name, c := range map[string]struct {
 		nodes pathNodes
@@ -149,7 +149,7 @@ func TestPrepare_AsksForThePathsAgain(t *testing.T) {
 		"it does not respond": {nodes: pathNodes{err: errdefs.ErrUnavailable}, fails: true},
 		"it runs 1.1.0":       {nodes: pathNodes{err: errdefs.ErrNotImplemented}},
 	} {
-		if err := prepare(t.Context(), c.nodes, r.snap, r.byID["id"], "b"); (err != nil) != c.fails {
+		if err := prepareNode(t.Context(), c.nodes, r.snap, r.byID["id"], "b"); (err != nil) != c.fails {
 			t.Errorf("%s: got %v", name, err)
 		}
 	}
@@ -220,10 +220,10 @@ func TestLeftBehind_AdvisesToForceOnlyAMove(t *testing.T) {
 	}
 	r := twoVolumes{pg: object.Volume{Options: map[string]string{"copies": "2", "failover": "auto"}}, spec: withLocal}.settle(t)
 	group := []*object.Volume{r.byID["id"]}
-	if why := r.guardian.leftBehind(group); !strings.HasSuffix(why, "keep that data in a swarm volume, too") {
+	if why := r.failovers.localDataLeftBehind(group); !strings.HasSuffix(why, "keep that data in a swarm volume, too") {
 		t.Errorf("of a failover: %q", why)
 	}
-	if _, why := r.guardian.nextHome(group); !strings.HasSuffix(why, "too, or use 'skep volume move --force'") {
+	if _, why := r.failovers.nextHome(group); !strings.HasSuffix(why, "too, or use 'skep volume move --force'") {
 		t.Errorf("of a move: %q", why)
 	}
 }

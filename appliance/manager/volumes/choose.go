@@ -12,6 +12,9 @@ import (
 	rules "skep/store/volumes"
 )
 
+// This file chooses a node for a group of volumes (those that tasks mount together): the target of a move off a drained
+// node, or a standby. Each check returns its objection as text for the user, or "" if it has none.
+
 // candidate is a node that could take the data of a group of volumes.
 type candidate struct {
 	node string
@@ -30,7 +33,8 @@ func best(cs []candidate) string {
 	}).node
 }
 
-// candidates returns the nodes that refuse does not object to, or why the first one was refused.
+// candidates returns the active nodes, other than the group's home, to which refuse has no objection. why explains the
+// first rejection, and is meant for the case that there is no candidate.
 func (e *evidence) candidates(group []*object.Volume, refuse func(*object.Node) string) (cs []candidate, why string) {
 	load := map[string]int{}
 	for _, v := range e.drafts {
@@ -62,30 +66,33 @@ func (e *evidence) candidates(group []*object.Volume, refuse func(*object.Node) 
 
 // nextHome chooses where a group of volumes moves, or says why there is no such node.
 func (e *evidence) nextHome(group []*object.Volume) (node, why string) {
-	if why = cmp.Or(e.blocksMove(group), e.visited(group)); why != "" {
+	if why = cmp.Or(e.blocksMove(group), e.usedByContainer(group)); why != "" {
 		return "", why
 	}
 	cs, why := e.candidates(group, func(n *object.Node) string {
-		return cmp.Or(e.refuses(group, n), e.cannotStart(group, n.ID, e.arrivals(group, n.ID)))
+		return cmp.Or(e.whyCannotStore(group, n), e.whyCannotStart(group, n.ID, e.competingTasks(group, n.ID)))
 	})
 	return best(cs), fmt.Sprintf("no node can take the volume from %s: %s", e.name(group[0].Home), why)
 }
 
-// refuses returns why a node cannot have the data of volumes, or nothing.
-func (e *evidence) refuses(group []*object.Volume, n *object.Node) string {
+// whyCannotStore returns why a node cannot store the data of a group of volumes, or "".
+func (e *evidence) whyCannotStore(group []*object.Volume, n *object.Node) string {
 	var size int64
 	for _, v := range group {
 		if why := e.usage.Unfit(v, n); why != "" {
 			return why
 		}
-		// An occupied node is chosen once, so that its copy tells of the container if there is no other.
+		// A node is occupied if a container still uses the volume's former data there. It is rejected only once it has a
+		// copy entry. If there is no other node, it is thus chosen once, and the entry's error tells the user about the
+		// container (noteOccupied).
 		d := e.dirOn(v, n.ID)
 		occupied := d != nil && d.Visitor != ""
 		if rules.CopyOn(v, n.ID) != nil && occupied {
 			return "a container there still uses the former data of volume " + v.Name
 		}
-		// A whole copy needs room only for changes, but one that fails may lack even that.
-		if !wholeCopy(v, n.ID) || rules.CopyOn(v, n.ID).Error != "" {
+		// A complete copy needs disk space only for changes. If its syncs fail, even that may be missing, so the full size
+		// counts.
+		if !hasCompleteCopy(v, n.ID) || rules.CopyOn(v, n.ID).Error != "" {
 			size += v.Size
 		}
 	}
@@ -95,15 +102,16 @@ func (e *evidence) refuses(group []*object.Volume, n *object.Node) string {
 	return ""
 }
 
-// arrivals returns the tasks of other groups that get a node's resources before those of a group that moves there.
-func (e *evidence) arrivals(group []*object.Volume, node string) []*object.Task {
+// competingTasks returns the tasks of other groups that get a node's resources before those of a group that moves
+// there.
+func (e *evidence) competingTasks(group []*object.Volume, node string) []*object.Task {
 	return e.wantedTasks(slices.DeleteFunc(slices.Clone(e.drafts), func(v *object.Volume) bool {
 		return slices.Contains(group, v) || !arrivesBefore(v, group[0], node)
 	}))
 }
 
-// arrivesBefore reports whether the tasks of v get a node's resources before those of other. They do if v is
-// there already, or is further on its way. Of two moves that do not both fit, the later one gives way.
+// arrivesBefore reports whether the tasks of v get a node's resources before those of other. They do if v is there
+// already, or its move is further along. If the node has resources for only one of two moves, the older move wins.
 func arrivesBefore(v, other *object.Volume, node string) bool {
 	switch {
 	case v.Move == nil:
@@ -116,7 +124,7 @@ func arrivesBefore(v, other *object.Volume, node string) bool {
 	return cmp.Or(cmp.Compare(v.Move.Started, other.Move.Started), cmp.Compare(v.Move.ID, other.Move.ID)) < 0
 }
 
-// wantedTasks returns the tasks that are to run with any of some volumes.
+// wantedTasks returns the tasks that should run, and mount any of the volumes vs.
 func (e *evidence) wantedTasks(vs []*object.Volume) (tasks []*object.Task) {
 	for _, v := range vs {
 		for _, t := range e.tasksOf(v) {
@@ -128,16 +136,18 @@ func (e *evidence) wantedTasks(vs []*object.Volume) (tasks []*object.Task) {
 	return tasks
 }
 
-// blocksMove is [evidence.leftBehind] for a move, which unlike a failover can be forced.
+// blocksMove is [evidence.localDataLeftBehind] with a hint to use --force, which exists for a move but not for a
+// failover.
 func (e *evidence) blocksMove(group []*object.Volume) string {
-	if why := e.leftBehind(group); why != "" {
+	if why := e.localDataLeftBehind(group); why != "" {
 		return why + ", or use 'skep volume move --force'"
 	}
 	return ""
 }
 
-// leftBehind returns which local data the tasks of a group of volumes would lose by a move, or nothing.
-func (e *evidence) leftBehind(group []*object.Volume) string {
+// localDataLeftBehind returns which local data the tasks of a group of volumes would lose access to on another node, or
+// "".
+func (e *evidence) localDataLeftBehind(group []*object.Volume) string {
 	for _, t := range e.wantedTasks(group) {
 		svc, ok := e.snap.Services.Get(t.ServiceID)
 		if !ok {
@@ -151,8 +161,9 @@ func (e *evidence) leftBehind(group []*object.Volume) string {
 	return ""
 }
 
-// visited returns which container keeps one of a group of volumes from being closed, or nothing.
-func (e *evidence) visited(group []*object.Volume) string {
+// usedByContainer names a standalone container that has one of the volumes mounted, or returns "". Such a volume cannot
+// be closed for a move.
+func (e *evidence) usedByContainer(group []*object.Volume) string {
 	for _, v := range group {
 		if home := e.openHome(v); home != nil && home.Visitor != "" {
 			return fmt.Sprintf("container %.12s on %s has volume %s mounted, and does not belong to a service: stop it first", home.Visitor, e.name(v.Home), v.Name)

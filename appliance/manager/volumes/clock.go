@@ -6,14 +6,15 @@ import (
 	"skep/appliance/manager/loop"
 )
 
-// clock is the time of a round. All parts of the round share it, so that it learns of each time that one waits for.
+// clock is the current time of a pass, and collects the deadlines that its decisions wait for. All parts of the pass
+// share it, so that the loop can sleep until the earliest one.
 type clock struct {
 	now time.Time
-	// next is when to decide again at the latest, or zero.
+	// next is the latest time for the next pass, or zero if nothing waits for a deadline.
 	next time.Time
 }
 
-// reached reports whether a time has come, and otherwise asks for a decision at that time.
+// reached reports whether the time at has come. If not, it schedules a pass for that time.
 func (c *clock) reached(at time.Time) bool {
 	if at.After(c.now) {
 		c.next = loop.Earliest(c.next, at)
@@ -22,8 +23,8 @@ func (c *clock) reached(at time.Time) bool {
 	return true
 }
 
-// elapsed is reached for a wait since a time in a record. A time in the future was written by a
-// clock that was wrong, and is not waited for.
+// elapsed reports whether wait has passed since a timestamp from a record, and otherwise schedules a pass like reached.
+// A timestamp in the future was written by a clock that was wrong, and counts as elapsed.
 func (c *clock) elapsed(since int64, wait time.Duration) bool {
 	const skew = time.Minute
 	from := time.Unix(0, since)

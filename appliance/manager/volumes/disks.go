@@ -9,6 +9,9 @@ import (
 	"skep/appliance/wire/volumerpc"
 )
 
+// The leader learns what is on a node's disk from its inventory, the list of its volume directories. This file caches
+// the inventories, and tracks which parts of them are out of date. polling.go requests them.
+
 // place is a volume on a node, by their IDs.
 type place struct{ volume, node string }
 
@@ -18,42 +21,45 @@ type dir struct {
 	node string
 }
 
-// survey is the last answer of a node to a request for its inventory.
-type survey struct {
+// nodeInventory is a node's last response to a request for its inventory.
+type nodeInventory struct {
 	volumerpc.Inventory
 	// began is the value of disks.clock when the request was made.
 	began uint64
-	// ended is its value when the answer was stored.
+	// ended is its value when the response was stored.
 	ended uint64
 	// asked is when the request was made, and at when it ended.
 	asked, at time.Time
 	// failing is when the requests began to fail.
 	failing time.Time
-	// failed is set if there was no answer. stale is set if a step has ended on the node since.
+	// failed is set if the node did not respond. stale is set if the node should be asked again, usually because a step
+	// has finished there since.
 	failed, stale bool
 }
 
-// disks is what the leader knows of the nodes' disks.
+// disks is what the leader knows about the nodes' disks.
 //
-// Steps change the disks, so an inventory counts for a volume only if it was requested after the
-// last step for that volume on that node had ended.
+// Steps change the disks, and an inventory can be in flight at the same time. A decision based on such an inventory
+// could repeat the step, or delete the wrong directory. So an inventory is valid for a volume only if it was requested
+// after the last step for that volume on that node had finished.
 type disks struct {
-	// began is when this leader began to ask.
+	// began is when this leader's loop started.
 	began time.Time
-	// clock is a counter that puts the requests, their answers and the ends of steps in order.
+	// clock is a logical clock that orders inventory requests, their responses, and the completions of steps.
 	clock uint64
-	// surveys has the last answer of each node, by its ID.
-	surveys map[string]survey
-	// unsure has one answer of each node whose disk has failed. It only keeps new volumes from starting empty.
-	unsure map[string]survey
-	// touched has the clock at which the last step on a place ended, until a later inventory has arrived.
-	// busy counts the steps that are running.
+	// inventories has the last response of each node, by node ID.
+	inventories map[string]nodeInventory
+	// unreliable has one response from each node whose disk has failed. It is used only to keep a new volume from
+	// starting empty while that disk may have its data.
+	unreliable map[string]nodeInventory
+	// touched has the logical time at which the last step on a place finished, until a later inventory has arrived. busy
+	// counts the steps that are running on a place.
 	touched map[place]uint64
 	busy    map[place]int
 }
 
 func newDisks() *disks {
-	return &disks{surveys: map[string]survey{}, unsure: map[string]survey{}, touched: map[place]uint64{}, busy: map[place]int{}}
+	return &disks{inventories: map[string]nodeInventory{}, unreliable: map[string]nodeInventory{}, touched: map[place]uint64{}, busy: map[place]int{}}
 }
 
 func (d *disks) tick() uint64 {
@@ -69,57 +75,59 @@ func (d *disks) end(p place) {
 	if d.busy[p] == 0 {
 		delete(d.busy, p)
 	}
-	d.touch(p)
+	d.invalidate(p)
 }
 
-// touch makes the inventories that were requested so far void for a place.
-func (d *disks) touch(p place) {
+// invalidate makes all inventories that were requested so far invalid for a place.
+func (d *disks) invalidate(p place) {
 	d.touched[p] = d.tick()
-	d.doubt(p.node)
+	d.markStale(p.node)
 }
 
-// doubt has a node asked for its inventory again.
-func (d *disks) doubt(node string) {
-	if s, ok := d.surveys[node]; ok {
+// markStale makes the loop request a node's inventory again. The present one stays valid until then.
+func (d *disks) markStale(node string) {
+	if s, ok := d.inventories[node]; ok {
 		s.stale = true
-		d.surveys[node] = s
+		d.inventories[node] = s
 	}
 }
 
-// put stores the answer of a node.
-func (d *disks) put(node string, s survey) {
+// put stores the response of a node.
+func (d *disks) put(node string, s nodeInventory) {
 	for p, at := range d.touched {
 		switch {
 		case p.node != node:
 		case at < s.began:
-			delete(d.touched, p) // the request was made after the step, so the answer shows its result
+			delete(d.touched, p) // the request was made after the step, so the response shows its result
 		default:
-			s.stale = true // the answer may be from before the step, so the node is asked again
+			s.stale = true // the response may be from before the step, so the node is asked again
 		}
 	}
 	s.ended = d.tick()
 	s.failing = s.at
-	if last := d.surveys[node]; last.failed {
+	if last := d.inventories[node]; last.failed {
 		s.failing = last.failing
 	}
-	d.surveys[node] = s
+	d.inventories[node] = s
 }
 
-// later reports whether a node was asked for its inventory after another one had answered.
-func (d *disks) later(node, other string) bool { return d.surveys[node].began > d.surveys[other].ended }
+// polledAfter reports whether node's inventory was requested after that of other had arrived.
+func (d *disks) polledAfter(node, other string) bool {
+	return d.inventories[node].began > d.inventories[other].ended
+}
 
-// known reports whether the inventory of a place's node is true of its volume.
+// known reports whether the leader has a valid inventory for a volume on a node.
 func (d *disks) known(p place) bool {
-	s, ok := d.surveys[p.node]
+	s, ok := d.inventories[p.node]
 	_, touched := d.touched[p]
 	answered := ok && !s.failed
 	changed := touched || d.busy[p] != 0
 	return answered && !changed
 }
 
-// free returns the room on a node, or the largest number if that is unknown.
+// free returns the free disk space of a node in bytes, or the largest int64 if that is unknown.
 func (d *disks) free(node string) int64 {
-	if s, ok := d.surveys[node]; ok && !s.failed {
+	if s, ok := d.inventories[node]; ok && !s.failed {
 		return s.Free
 	}
 	return math.MaxInt64
@@ -127,7 +135,7 @@ func (d *disks) free(node string) int64 {
 
 // anyLeases reports whether a node still takes part in a lease.
 func (d *disks) anyLeases() bool {
-	for _, s := range d.surveys {
+	for _, s := range d.inventories {
 		if len(s.Leases) > 0 {
 			return true
 		}
@@ -138,8 +146,8 @@ func (d *disks) anyLeases() bool {
 // byVolume returns the directories that are known to exist, in the order of their nodes.
 func (d *disks) byVolume() map[string][]dir {
 	dirs := map[string][]dir{}
-	for _, node := range slices.Sorted(maps.Keys(d.surveys)) {
-		for _, h := range d.surveys[node].Held {
+	for _, node := range slices.Sorted(maps.Keys(d.inventories)) {
+		for _, h := range d.inventories[node].Held {
 			if d.known(place{h.ID, node}) {
 				dirs[h.ID] = append(dirs[h.ID], dir{h, node})
 			}

@@ -13,36 +13,36 @@ import (
 	rules "skep/store/volumes"
 )
 
-// A node's disk can go back in time, as when a virtual machine is restored from a snapshot, or can lose its files. If
-// that happens to a volume's home, the node that runs its tasks, new tasks would make the loss permanent. This file
-// looks for evidence of it in the nodes' inventories (their lists of directories), and records it as a doubt, which
-// holds the tasks back until the cause is gone or a user has chosen the data.
+// A node's disk can go back in time, as when a virtual machine is restored from a snapshot, or it can lose its files.
+// If that happens to a volume's home node, new tasks would write on top of the old data and make the loss permanent.
+// This file looks for signs of that in the nodes' inventories (their lists of directories). It records what it finds as
+// a doubt (Volume.Doubt), which blocks new tasks until the cause is gone or a user has chosen the data.
 //
-// Two kinds of evidence are on the home's own disk. Its lineage is the history of the data, and shows whether another
-// directory has writes that the home lacks (package descent). Sent is the time of the latest snapshot that it gave to
-// a copy or a backup. A home is Unconfirmed, and starts no task, until the leader has made these checks.
+// The home's own disk has two things to compare. Its lineage is the history of the data, and shows whether another
+// directory has writes that are missing on the home (package descent). Sent is the time of the latest snapshot that the
+// home gave to a copy or a backup. A home is Unconfirmed, and starts no task, until the leader has made these checks.
 
-// inventoryWait is how long a task waits for the inventory of a node that is neither up nor down, or that does
-// not answer. Such a node may stay so for weeks.
+// inventoryWait is how long a task waits for the inventory of a node that is neither up nor down, or that does not
+// respond. Such a node may stay so for weeks.
 const inventoryWait = 30 * time.Second
 
 // checkHome compares the home's directory with all other evidence, and sets or clears the doubt in v.
 func (r *reconciler) checkHome(v *object.Volume) {
 	d := r.dirOn(v, v.Home)
 	if d == nil {
-		holdBack(v, "", "its directory is missing on "+r.name(v.Home))
+		blockTasks(v, "", "its directory is missing on "+r.name(v.Home))
 		return
 	}
-	if why := r.behind(v, d); why != "" {
-		holdBack(v, object.DoubtBehind, why)
+	if why := r.whyHomeIsStale(v, d); why != "" {
+		blockTasks(v, object.DoubtBehind, why)
 		return
 	}
-	if why := r.emptied(v, d); why != "" {
-		holdBack(v, object.DoubtEmptied, why)
+	if why := r.whyEmptyHomeIsSuspect(v, d); why != "" {
+		blockTasks(v, object.DoubtEmptied, why)
 		return
 	}
-	if why := r.behindBackup(v, d); why != "" {
-		holdBack(v, object.DoubtBackup, why)
+	if why := r.whyOlderThanBackup(v, d); why != "" {
+		blockTasks(v, object.DoubtBackup, why)
 		return
 	}
 	unseen := func(c object.VolumeCopy) bool { return rules.Usable(c) && !r.disks.known(place{v.ID, c.Node}) }
@@ -53,21 +53,22 @@ func (r *reconciler) checkHome(v *object.Volume) {
 	if r.lateData(v) {
 		v.Doubt = object.DoubtEarlier // without an error: the volume has data of its own by now
 	}
-	// The former size is evidence that an empty home has lost files. A node that has not answered yet may still have them.
-	if d.Size >= 0 && !r.unexplained(v, d) {
+	// The former size is evidence that an empty home has lost files. It is kept, because a node that has not responded
+	// yet may still have them.
+	if d.Size >= 0 && !r.isUnexpectedlyEmpty(v, d) {
 		v.Size = d.Size
 		v.Files = d.Files
 	}
 }
 
-// holdBack keeps new tasks off a volume until its disks change, or a user has chosen its data.
-func holdBack(v *object.Volume, doubt object.VolumeDoubt, why string) {
+// blockTasks keeps new tasks off a volume until its disks change, or a user has chosen its data.
+func blockTasks(v *object.Volume, doubt object.VolumeDoubt, why string) {
 	v.Doubt = doubt
 	v.Error = why
 }
 
-// behind returns why the directory on a volume's home is not its newest data, or nothing.
-func (r *reconciler) behind(v *object.Volume, home *dir) string {
+// whyHomeIsStale returns why the directory on a volume's home node is not the volume's newest data, or "".
+func (r *reconciler) whyHomeIsStale(v *object.Volume, home *dir) string {
 	name := r.name(v.Home)
 	switch {
 	case home.Role == volumerpc.Copy:
@@ -83,22 +84,22 @@ func (r *reconciler) behind(v *object.Volume, home *dir) string {
 	return ""
 }
 
-// nodeAhead returns a node that has writes which the home lacks, or "". It looks at the other directories of the
-// volume, then at data that was set aside (renamed and kept for the user), and last at the record.
+// nodeAhead returns a node that has writes which are missing on the home, or "". It looks at the other directories of
+// the volume, then at data that was set aside (renamed and kept for the user), and last at the record.
 func (r *reconciler) nodeAhead(v *object.Volume, home *dir) string {
 	for _, d := range r.dirs[v.ID] {
 		c := rules.CopyOn(v, d.node)
 		givenUp := c != nil && c.Ahead
 		irrelevant := d.node == v.Home || d.Role == volumerpc.Unpacked || givenUp
 		counts := !irrelevant && d.Whole()
-		if !counts || r.standingOf(v, home, &d) != ahead {
+		if !counts || r.compareWithHome(v, home, &d) != ahead {
 			continue
 		}
-		// The copy only seems ahead if a round of a former leader ended after the home's inventory was
-		// taken. That is ruled out if the home was asked later, or takes part in no rounds. Otherwise it is
-		// asked again.
+		// This can be a false alarm: a sync that a former leader started may have finished after the home's inventory was
+		// taken. That is impossible if the home was polled later than the copy, or cannot send syncs. Otherwise the home is
+		// polled again before the volume is blocked.
 		sendsNothing := v.Error != "" || home.Unconfirmed
-		if sendsNothing || r.disks.later(v.Home, d.node) {
+		if sendsNothing || r.disks.polledAfter(v.Home, d.node) {
 			return d.node
 		}
 		r.recheck[v.Home] = true
@@ -106,8 +107,8 @@ func (r *reconciler) nodeAhead(v *object.Volume, home *dir) string {
 	// Data was set aside because a later home had all of it, or was chosen. If the home's disk is now from
 	// before that, the data that was set aside is the newer one.
 	missed := func(aside descent.Lineage) bool { return descent.Misses(home.Lineage, aside) }
-	for _, node := range slices.Sorted(maps.Keys(r.disks.surveys)) {
-		s := r.disks.surveys[node]
+	for _, node := range slices.Sorted(maps.Keys(r.disks.inventories)) {
+		s := r.disks.inventories[node]
 		if r.up(node) && slices.ContainsFunc(slices.Concat(s.AsideLineages[v.ID], s.AsidesByName[v.Name]), missed) {
 			return node
 		}
@@ -128,9 +129,9 @@ func (r *reconciler) nodeAhead(v *object.Volume, home *dir) string {
 	return ""
 }
 
-// behindBackup returns why a home lacks data that its last backup has, or nothing. For a volume without
-// copies, the backup is the only evidence of a disk that has gone back in time.
-func (r *reconciler) behindBackup(v *object.Volume, home *dir) string {
+// whyOlderThanBackup returns why the home is missing data that its last backup has, or "". For a volume without copies,
+// the backup is the only way to notice that the disk has gone back in time.
+func (r *reconciler) whyOlderThanBackup(v *object.Volume, home *dir) string {
 	last := v.Backup.Last
 	name := r.name(v.Home)
 	if last == nil || !home.Unconfirmed {
@@ -151,40 +152,41 @@ func (r *reconciler) behindBackup(v *object.Volume, home *dir) string {
 	return ""
 }
 
-// compared reports whether the leader has enough current inventories to confirm a home.
-func (r *reconciler) compared(v *object.Volume, home *dir) bool {
+// readyToConfirm reports whether the leader has enough current inventories to confirm a home.
+func (r *reconciler) readyToConfirm(v *object.Volume, home *dir) bool {
 	for _, node := range nodesOf(v) {
-		answers := r.serves(node) && !r.disks.surveys[node].failed
+		answers := r.serves(node) && !r.disks.inventories[node].failed
 		stale := answers && !r.disks.known(place{v.ID, node})
-		if !r.heard(node, r.clock) || stale {
+		if !r.doneWaitingFor(node, r.clock) || stale {
 			return false
 		}
 	}
 	// Found means that the node has restarted. The record may then be from the past, too, and not name the node with the
 	// newest data. So for such a home, and for an empty one, all nodes of the swarm count.
 	suspect := home.Found || home.Empty
-	return !suspect || r.allHeard()
+	return !suspect || r.doneWaitingForAll()
 }
 
-// seen returns the request that confirms a home. If the home is empty for no known reason, the request makes it begin
-// a new lineage. The empty directory then never overwrites a copy with files that turns up later.
-func (r *reconciler) seen(v *object.Volume, home *dir) volumerpc.Seen {
-	return volumerpc.Seen{Lineage: home.Lineage, Empty: home.Empty, Anew: r.unexplained(v, home)}
+// confirmation returns the request that confirms a home. If the home is empty for no known reason, the request makes it
+// start a new lineage. The empty directory then can never overwrite a copy with files that turns up later.
+func (r *reconciler) confirmation(v *object.Volume, home *dir) volumerpc.Seen {
+	return volumerpc.Seen{Lineage: home.Lineage, Empty: home.Empty, Anew: r.isUnexpectedlyEmpty(v, home)}
 }
 
-func (r *reconciler) allHeard() bool {
+func (r *reconciler) doneWaitingForAll() bool {
 	for n := range r.snap.Nodes.All() {
-		if !r.heard(n.ID, r.clock) {
+		if !r.doneWaitingFor(n.ID, r.clock) {
 			return false
 		}
 	}
 	return true
 }
 
-// heard reports whether a node has sent its inventory, or is no longer waited for.
-func (e *evidence) heard(node string, c *clock) bool {
+// doneWaitingFor reports whether the leader can stop waiting for a node's inventory: it has arrived, the node cannot
+// send one, or inventoryWait has passed.
+func (e *evidence) doneWaitingFor(node string, c *clock) bool {
 	n, _ := e.snap.Nodes.Get(node)
-	s, asked := e.disks.surveys[node]
+	s, asked := e.disks.inventories[node]
 	switch {
 	case e.gone(node):
 		return true
@@ -192,7 +194,7 @@ func (e *evidence) heard(node string, c *clock) bool {
 		// A node that has just joined has no description yet, so its version says nothing.
 		return c.elapsed(max(n.StateSince, n.CreatedAt.UnixNano(), e.disks.began.UnixNano()), inventoryWait)
 	case !serves(n):
-		return true // its version has no volumes of the swarm, or its disk has failed
+		return true // its version does not support swarm volumes, or its disk has failed
 	case asked && s.failed:
 		return c.elapsed(s.failing.UnixNano(), inventoryWait)
 	}

@@ -40,7 +40,7 @@ func inEpoch(epoch uint64, h volumerpc.Held) volumerpc.Held {
 	return h
 }
 
-func TestRound_TheNewestDataWins(t *testing.T) {
+func TestPass_TheNewestDataWins(t *testing.T) {
 	const lacks = "! b has data that is missing on a, so a may have come back with an older disk"
 	due := func() object.Volume {
 		return object.Volume{Options: map[string]string{"copies": "2"}, Files: 100, Copies: []object.VolumeCopy{{Node: "b", Epoch: 2, Taken: ago(time.Minute)}}}
@@ -170,19 +170,19 @@ func TestRound_TheNewestDataWins(t *testing.T) {
 
 func TestFailure_RoundsThatFreezeBackOffUntilTheOptionsChange(t *testing.T) {
 	v := &object.Volume{Options: map[string]string{"copies": "2"}}
-	for froze, want := range map[int]time.Duration{1: 30 * time.Second, 3: 2 * time.Minute, 99: lastCopyAgain} {
+	for froze, want := range map[int]time.Duration{1: 30 * time.Second, 3: 2 * time.Minute, 99: maxSyncRetry} {
 		f := failure{count: froze, froze: froze, options: v.Options, every: time.Minute}
 		if got := f.pause(v); got != want {
 			t.Errorf("after %d rounds: %v", froze, got)
 		}
-		if got := f.pause(&object.Volume{Options: map[string]string{"copies": "2", "max_pause": "1m"}}); got > lastPause {
+		if got := f.pause(&object.Volume{Options: map[string]string{"copies": "2", "max_pause": "1m"}}); got > maxStepRetry {
 			t.Errorf("with other options: %v", got)
 		}
 	}
 }
 
 // The size in the record is the evidence against the home, when the node that has set files aside answers at last.
-func TestRound_AnEmptiedHomeKeepsItsSizeUntilItIsConfirmed(t *testing.T) {
+func TestPass_AnEmptiedHomeKeepsItsSizeUntilItIsConfirmed(t *testing.T) {
 	for unconfirmed, want := range map[bool]int64{true: 5, false: 0} {
 		home := with(restarted("r:9 p:1:77"), func(h *volumerpc.Held) { h.Empty, h.Files, h.Unconfirmed = true, 0, unconfirmed })
 		var state *storetest.Local

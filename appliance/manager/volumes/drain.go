@@ -12,28 +12,32 @@ import (
 	rules "skep/store/volumes"
 )
 
+// When a user drains a node, its tasks can leave only together with their volumes. This file starts those moves, and
+// retries them with a backoff. Until a volume can leave, its tasks keep running on the drained node.
+
 const (
-	// moveAgain is the pause after a failed move from a drained node. Each attempt may restart
-	// the tasks, so it doubles up to lastMoveAgain.
-	moveAgain     = 5 * time.Minute
-	lastMoveAgain = 6 * time.Hour
-	// forget is how long a record tells of a failed move.
-	forget = time.Hour
+	// drainRetry is the delay after a failed move from a drained node. Each attempt may restart the tasks, so it doubles
+	// up to maxDrainRetry.
+	drainRetry    = 5 * time.Minute
+	maxDrainRetry = 6 * time.Hour
+	// keepMoveError is how long a record keeps the error of a failed move.
+	keepMoveError = time.Hour
 )
 
-// drained reports whether a node is to be emptied. One that only restarts keeps its volumes.
+// drained reports whether a user wants a node emptied. A node that is drained only for a reboot keeps its volumes.
 func (e *evidence) drained(node string) bool {
 	n, ok := e.snap.Nodes.Get(node)
 	return ok && n.Spec.Availability == swarm.NodeAvailabilityDrain && !homes.Restarting(n)
 }
 
-// drain begins to move a volume from a drained node, with those that tasks mount together with it.
+// drain starts to move a volume off a drained node, together with the other volumes of its group. If the node is not
+// drained, it clears the history of failed moves.
 func (mv *mover) drain(v *object.Volume) {
 	if !mv.drained(v.Home) {
 		if atRest := v.Move == nil && v.Left == ""; atRest {
-			v.MoveFailures = 0 // a user who drains the node again has mended something, and should not wait
+			v.MoveFailures = 0 // a user who drains the node again has probably fixed something, and should not wait
 		}
-		if v.MoveError != "" && mv.elapsed(v.MoveFailed, forget) {
+		if v.MoveError != "" && mv.elapsed(v.MoveFailed, keepMoveError) {
 			v.MoveError = ""
 			v.MoveFailed = 0
 			v.MoveFailures = 0
@@ -41,7 +45,7 @@ func (mv *mover) drain(v *object.Volume) {
 		return
 	}
 	group := slices.DeleteFunc(mv.group(v), func(m *object.Volume) bool { return m.Home != v.Home || m.Removing })
-	if slices.ContainsFunc(group, func(m *object.Volume) bool { return !mv.mayLeave(m) }) {
+	if slices.ContainsFunc(group, func(m *object.Volume) bool { return !mv.mayStartMove(m) }) {
 		shareObstacle(group)
 		return // they move together or not at all
 	}
@@ -56,8 +60,8 @@ func (mv *mover) drain(v *object.Volume) {
 	}
 }
 
-// begin starts a move of a group, or returns why it could not go on. The next decision would give such a move up and
-// begin it again, and the loop would do nothing else.
+// begin starts a move of a group, unless something already blocks that move, in which case it returns the reason.
+// Without this check, each pass would abandon the move and start it again, and the loop would do nothing else.
 func (mv *mover) begin(group []*object.Volume, move object.VolumeMove) (why string) {
 	for _, m := range group {
 		m.Move = new(move)
@@ -66,15 +70,15 @@ func (mv *mover) begin(group []*object.Volume, move object.VolumeMove) (why stri
 	if i < 0 {
 		return ""
 	}
-	why, _ = mv.obstacle(group[i])
+	why, _ = mv.moveObstacle(group[i])
 	for _, m := range group {
 		m.Move = nil
 	}
 	return why
 }
 
-// shareObstacle gives the reason for which one volume stays to the others of its group. A task runs on a
-// drained node only if each of its volumes has one.
+// shareObstacle copies the reason why one volume cannot move to the other volumes of its group. A task may keep running
+// on a drained node only if each of its volumes has such a reason ([rules.Stranded]).
 func shareObstacle(group []*object.Volume) {
 	i := slices.IndexFunc(group, func(m *object.Volume) bool { return m.MoveError != "" && m.Move == nil })
 	for _, m := range group {
@@ -85,11 +89,11 @@ func shareObstacle(group []*object.Volume) {
 	}
 }
 
-// mayLeave reports whether a move of a volume may begin now.
-func (mv *mover) mayLeave(v *object.Volume) bool {
-	pause := min(moveAgain<<min(max(v.MoveFailures-1, 0), 16), lastMoveAgain)
-	ready := v.Move == nil && mv.surveyed(v) && mv.confirmed(v)
-	noneCounted := v.MoveFailures == 0 && mv.snap.Cluster().Level() >= rules.LineageFormat // an earlier level stores no count
+// mayStartMove reports whether a move of a volume may start now.
+func (mv *mover) mayStartMove(v *object.Volume) bool {
+	pause := min(drainRetry<<min(max(v.MoveFailures-1, 0), 16), maxDrainRetry)
+	ready := v.Move == nil && mv.polled(v) && mv.confirmed(v)
+	noneCounted := v.MoveFailures == 0 && mv.snap.Cluster().Level() >= rules.LineageFormat // a lower format level stores no count
 	return ready && (noneCounted || mv.elapsed(v.MoveFailed, pause))
 }
 
@@ -102,7 +106,8 @@ func (e *evidence) group(v *object.Volume) []*object.Volume {
 	return group
 }
 
-func wholeCopy(v *object.Volume, node string) bool {
+// hasCompleteCopy reports whether the record lists a complete, usable copy of v on a node.
+func hasCompleteCopy(v *object.Volume, node string) bool {
 	c := rules.CopyOn(v, node)
 	return c != nil && rules.Usable(*c)
 }

@@ -12,13 +12,13 @@ import (
 )
 
 // A stack that is deployed to a new or restored swarm creates its volumes again, under new IDs. The nodes may still
-// have the data under the old ones. This file keeps such a volume from starting empty unnoticed: it searches the
-// nodes' inventories for directories of the same name, and records a doubt that a user has to resolve.
+// have the data under the old ones. This file keeps such a volume from starting empty unnoticed: it searches the nodes'
+// inventories for directories of the same name, and records a doubt that a user has to resolve.
 //
-// A directory's lineage is the history of its data (package descent). It shows whether the volume's home, the
-// directory that its tasks use, has all writes of the old directory, or whether a user has chosen to go without them.
+// A directory's lineage is the history of its data (package descent). It shows whether the volume's home, the directory
+// that its tasks use, has all writes of the old directory, or whether a user has chosen to continue without them.
 
-// checkUnused holds a new volume back while a node has data of an earlier volume of its name.
+// checkUnused blocks a new volume while a node has data of an earlier volume of its name.
 func (r *reconciler) checkUnused(v *object.Volume) {
 	if node := r.earlierData(v); node != "" {
 		v.Error = fmt.Sprintf("%s has data of an earlier volume of this name; to use that data, run 'skep volume promote %s'", r.name(node), v.Name)
@@ -39,13 +39,13 @@ func (r *reconciler) earlierData(v *object.Volume) string {
 		return ""
 	}
 	// Unreliable inventories count, too: a disk that has become read-only still has the data.
-	all := maps.Clone(r.disks.unsure)
-	maps.Copy(all, r.disks.surveys)
+	all := maps.Clone(r.disks.unreliable)
+	maps.Copy(all, r.disks.inventories)
 	for _, node := range slices.Sorted(maps.Keys(all)) {
 		s := all[node]
 		earlier := func(h volumerpc.Held) bool {
 			isOwnHome := h.ID == v.ID && node == v.Home
-			return isNamesake(v, &h) && !isOwnHome
+			return hasDataOfName(v, &h) && !isOwnHome
 		}
 		if slices.ContainsFunc(s.Held, earlier) || slices.Contains(s.Aside, v.Name) {
 			return node
@@ -54,7 +54,7 @@ func (r *reconciler) earlierData(v *object.Volume) string {
 	return ""
 }
 
-// lateData reports whether data of an earlier volume of v's name has turned up after v began.
+// lateData reports whether data of an earlier volume of v's name has turned up after v was first used.
 func (r *reconciler) lateData(v *object.Volume) bool {
 	return slices.ContainsFunc(r.unrecorded, func(d dir) bool { return r.startedWithout(v, &d) })
 }
@@ -63,7 +63,7 @@ func (r *reconciler) lateData(v *object.Volume) bool {
 // belongs to no record. This happens if its node was down or had not joined when v was created. Such a directory
 // stays in place until a user chooses between the two.
 func (r *reconciler) startedWithout(v *object.Volume, d *dir) bool {
-	if !isNamesake(v, &d.Held) || rules.Unused(v) {
+	if !hasDataOfName(v, &d.Held) || rules.Unused(v) {
 		return false
 	}
 	home := r.openHome(v)
@@ -88,8 +88,8 @@ func (r *reconciler) startedWithout(v *object.Volume, d *dir) bool {
 	return !homeHasItAll && !declined
 }
 
-// isNamesake reports whether d has v's name and a complete set of files, and is not a restore in progress.
-func isNamesake(v *object.Volume, d *volumerpc.Held) bool {
+// hasDataOfName reports whether d has data under v's name: it is complete, has files, and is not a restore in progress.
+func hasDataOfName(v *object.Volume, d *volumerpc.Held) bool {
 	hasFiles := d.Whole() && !d.Empty
 	return d.Name == v.Name && hasFiles && d.Role != volumerpc.Unpacked
 }
@@ -98,8 +98,8 @@ func isNamesake(v *object.Volume, d *volumerpc.Held) bool {
 // if there is none.
 func (r *reconciler) continuedUnderOtherID(v *object.Volume, home *dir) (node string) {
 	for _, d := range r.unrecorded {
-		if isNamesake(v, &d.Held) && descent.Misses(home.Lineage, d.Lineage) {
-			node = max(node, d.node) // max makes every round name the same node
+		if hasDataOfName(v, &d.Held) && descent.Misses(home.Lineage, d.Lineage) {
+			node = max(node, d.node) // max makes every pass name the same node
 		}
 	}
 	return node
@@ -108,18 +108,18 @@ func (r *reconciler) continuedUnderOtherID(v *object.Volume, home *dir) (node st
 // mayCreate reports whether a new volume may get an empty directory.
 func (r *reconciler) mayCreate(v *object.Volume) bool {
 	// Missing evidence does not end a doubt while the node with the earlier data may be absent.
-	stillInDoubt := v.Doubt == object.DoubtEarlier && !r.canRefute(v)
+	stillInDoubt := v.Doubt == object.DoubtEarlier && !r.canRuleOutEarlierData(v)
 	for n := range r.snap.Nodes.All() {
-		if r.disks.owesUnsure(n) {
+		if r.disks.needsUnreliableInventory(n) {
 			return false // this node's disk has failed, and it has not yet listed what it can still read
 		}
 	}
-	return !stillInDoubt && r.earlierData(v) == "" && r.allHeard()
+	return !stillInDoubt && r.earlierData(v) == "" && r.doneWaitingForAll()
 }
 
-// canRefute reports whether the inventories could show that the earlier data, for which v waits, is gone.
-// Removing the node with that data does not show it: the node may join again.
-func (r *reconciler) canRefute(v *object.Volume) bool {
+// canRuleOutEarlierData reports whether the inventories are enough to show that the earlier data, which blocks v, is
+// gone. Removing the node with that data does not show it: the node may join again.
+func (r *reconciler) canRuleOutEarlierData(v *object.Volume) bool {
 	for n := range r.snap.Nodes.All() {
 		if !r.up(n.ID) {
 			return false // it may be the one that has the data

@@ -15,9 +15,9 @@ import (
 // the loss. So if nothing explains why a home is empty, its tasks wait as long as another node has, or may have,
 // files of the volume: in a copy, or in a directory that was set aside (renamed and kept for the user).
 
-// emptied returns the reason why tasks must not start on an empty home, or "" if they may.
-func (r *reconciler) emptied(v *object.Volume, home *dir) string {
-	if !r.unexplained(v, home) {
+// whyEmptyHomeIsSuspect returns the reason why tasks must not start on an empty home, or "" if they may.
+func (r *reconciler) whyEmptyHomeIsSuspect(v *object.Volume, home *dir) string {
+	if !r.isUnexpectedlyEmpty(v, home) {
 		return ""
 	}
 	for n := range r.snap.Nodes.All() {
@@ -37,16 +37,16 @@ func (r *reconciler) emptied(v *object.Volume, home *dir) string {
 	return ""
 }
 
-// unexplained reports whether a home is empty although neither its tasks nor a user have emptied it.
-func (r *reconciler) unexplained(v *object.Volume, home *dir) bool {
+// isUnexpectedlyEmpty reports whether a home is empty although neither its tasks nor a user have emptied it.
+func (r *reconciler) isUnexpectedlyEmpty(v *object.Volume, home *dir) bool {
 	// A user may choose empty data. That explanation does not hold if the node has restarted since (Found), or if a
 	// usable copy has files: such a copy is of the chosen data, so that data was not empty.
 	usableWithFiles := func(c object.VolumeCopy) bool { return rules.Usable(c) && r.hasCopyWithFiles(v, c.Node) }
 	justChosen := rules.Chosen(r.snap, v) && !home.Found
 	chosenEmpty := justChosen && !slices.ContainsFunc(v.Copies, usableWithFiles)
 
-	// An earlier version of Skep does not report LeftEmpty. If a move has just stopped a running task, and
-	// the node has not restarted, we assume that this task left the home empty.
+	// An older version of Skep does not report LeftEmpty. If a move has just stopped a running task, and the node has not
+	// restarted, we assume that this task left the home empty.
 	stoppedByMove := v.Move != nil && v.Move.Served && !home.Found
 	emptiedByTask := home.LeftEmpty || stoppedByMove
 
@@ -67,8 +67,8 @@ func (r *reconciler) hasCopyWithFiles(v *object.Volume, node string) bool {
 	// The record counts only once the leader has stopped waiting for the node's inventory. Until then the
 	// home is not confirmed anyway.
 	complete := recorded != nil && recorded.Taken != 0
-	answers := r.serves(node) && !r.disks.surveys[node].failed
-	return complete && !answers && r.heard(node, r.clock)
+	answers := r.serves(node) && !r.disks.inventories[node].failed
+	return complete && !answers && r.doneWaitingFor(node, r.clock)
 }
 
 // hasSetFilesAside reports whether a node that is up has set aside files that the home once had.
@@ -76,11 +76,11 @@ func (r *reconciler) hasSetFilesAside(v *object.Volume, home *dir, node string) 
 	if !r.up(node) {
 		return false
 	}
-	survey := r.disks.surveys[node]
+	inventory := r.disks.inventories[node]
 	// The volume had data when it was last measured, and the node has set files aside under its name.
-	matchesByName := v.Size > 0 && slices.Contains(survey.Aside, v.Name)
+	matchesByName := v.Size > 0 && slices.Contains(inventory.Aside, v.Name)
 	// The home descends from the data that was set aside, and no user has chosen other data since.
-	matchesByLineage := slices.ContainsFunc(survey.AsideLineages[v.ID], func(aside descent.Lineage) bool {
+	matchesByLineage := slices.ContainsFunc(inventory.AsideLineages[v.ID], func(aside descent.Lineage) bool {
 		return descent.Covers(home.Lineage, aside) && descent.Choice(home.Lineage, aside) == 0
 	})
 	return matchesByName || matchesByLineage

@@ -11,8 +11,8 @@ import (
 	rules "skep/store/volumes"
 )
 
-// evidence is the input of one round of the leader's loop. It has the desired state, which is the volumes' records in
-// a snapshot of the store, and the actual state, which is the directories that the nodes have listed in their
+// evidence is the input of one pass of the leader's loop. It has the desired state, which is the volumes' records in a
+// snapshot of the store, and the actual state, which is the directories that the nodes have listed in their
 // inventories. Its methods are the queries that all decisions share, and change no record.
 type evidence struct {
 	snap *store.Snapshot
@@ -22,11 +22,11 @@ type evidence struct {
 	disks *disks
 	// dirs has the directories of those inventories, by the volume's ID.
 	dirs map[string][]dir
-	// drafts are copies of the records, which the parts of the round change. byID has the same ones.
+	// drafts are copies of the records, which the parts of the pass change. byID has the same ones.
 	drafts []*object.Volume
 	byID   map[string]*object.Volume
-	// results has the last result of each errand.
-	results map[errandKey]result
+	// results has the last result of each background request.
+	results map[bgKey]bgResult
 }
 
 // nodesOf returns the nodes that a record names: the home, on which the tasks run, a rival that also claims to be the
@@ -42,18 +42,18 @@ func nodesOf(v *object.Volume) []string {
 	return slices.DeleteFunc(nodes, func(n string) bool { return n == "" })
 }
 
-// surveyed reports whether the nodes of a record have been asked for their inventories. The record
-// of a restored swarm may be older than the disks, so nothing is done before.
-func (e *evidence) surveyed(v *object.Volume) bool {
+// polled reports whether all nodes that a record names, and that can be asked, have been polled for their inventories.
+// The record of a restored swarm may be older than the disks, so nothing is decided for a volume before that.
+func (e *evidence) polled(v *object.Volume) bool {
 	return !slices.ContainsFunc(nodesOf(v), func(node string) bool {
-		_, asked := e.disks.surveys[node]
+		_, asked := e.disks.inventories[node]
 		return !asked && e.serves(node)
 	})
 }
 
-// vanished reports whether all directories of a volume are known to be gone, except on nodes that are down
-// or removed. Its record may then be deleted.
-func (e *evidence) vanished(v *object.Volume) bool {
+// allDirsGone reports whether all directories of a volume are known to be gone, except on nodes that are down or
+// removed. Its record may then be deleted.
+func (e *evidence) allDirsGone(v *object.Volume) bool {
 	return len(e.dirs[v.ID]) == 0 && !slices.ContainsFunc(nodesOf(v), func(node string) bool {
 		unknown := e.serves(node) && !e.disks.known(place{v.ID, node})
 		mayReconnect := !e.up(node) && !e.gone(node)
@@ -91,7 +91,7 @@ func (e *evidence) gone(node string) bool {
 	return !ok || n.Status.State == swarm.NodeStateDown
 }
 
-// failedDisk returns which disk of a node has failed, or nothing.
+// failedDisk returns which disk of a node has failed, or "".
 func (e *evidence) failedDisk(node string) string {
 	if n, ok := e.snap.Nodes.Get(node); ok {
 		return rules.FailedDisk(n)
@@ -136,7 +136,7 @@ func (e *evidence) tasksOf(v *object.Volume) (tasks []*object.Task) {
 	return tasks
 }
 
-// wanted reports whether a task is to run, now or later.
+// wanted reports whether a task should run, now or later.
 func wanted(t *object.Task) bool {
 	return !object.Ended(t.DesiredState) && !object.Ended(t.Status.State)
 }

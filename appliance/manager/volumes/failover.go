@@ -15,20 +15,22 @@ import (
 	rules "skep/store/volumes"
 )
 
-// When a volume's home, the node that runs its tasks, is lost, the leader can make the copy on a standby node the new
-// home. That is a failover: the same promotion that a user could ask for. A home that is only cut off would go on
-// writing, so it runs its tasks under a lease that the leader and the standby renew, and kills them when that lapses
-// (net/lease). The leader promotes only when both have renewed nothing for [lease.Wait]. A home whose disk has failed
-// is still heard. The leader dismisses it, and promotes when the home says that its tasks are dead.
+// When a volume's home node is lost, the leader can make the copy on a standby node the new home. That is a failover:
+// the same promotion that a user could request. The danger is a home that is only disconnected, and keeps writing. The
+// home therefore runs its tasks under a lease that the leader or the standby must keep renewing, and kills them when
+// the lease expires (net/lease). The leader promotes the copy only when neither has renewed the lease for [lease.Wait].
+//
+// A home whose disk has failed still sends heartbeats, so its lease would never expire. The leader dismisses it, which
+// means that it tells the home to stop, and promotes the copy when the home reports that its tasks are dead.
 //
 // The volumes that a task mounts together are a group, and fail over together or not at all.
 
-// takeover is a group of volumes that is to fail over.
-type takeover struct {
+// failoverPlan describes a failover that is due.
+type failoverPlan struct {
 	// group has the records in the snapshot of the decision.
 	group []*object.Volume
-	// heard is when the home was last heard, and oldest the instant of the oldest copy that may be promoted. Both are by
-	// the home's clock.
+	// heard is the time of the home's last heartbeat, and oldest the snapshot time of the oldest copy that may be
+	// promoted. Both are by the home's clock.
 	heard, oldest int64
 	// lossless is set if such a copy has every write.
 	lossless bool
@@ -37,102 +39,107 @@ type takeover struct {
 }
 
 // cannotServe reports whether the home of a group is down, or has said that its disk has failed.
-func (g *guardian) cannotServe(group []*object.Volume) bool {
-	return g.gone(group[0].Home) || g.diskFailed(group) != 0
+func (fp *failoverPlanner) cannotServe(group []*object.Volume) bool {
+	return fp.gone(group[0].Home) || fp.diskFailed(group) != 0
 }
 
-// verdict decides the failover of a group. due is nil unless there is something to do now. why is what users are
-// told: the reason for which the group does not fail over, or would not, or "".
-func (g *guardian) verdict(group []*object.Volume) (due *takeover, why string) {
+// planFailover decides whether a group fails over. due is nil unless there is something to do now. why is shown to
+// users: the reason why the group does not, or could not, fail over, or "".
+func (fp *failoverPlanner) planFailover(group []*object.Volume) (due *failoverPlan, why string) {
 	first := group[0]
-	node, why := g.successor(group)
+	node, why := fp.chooseSuccessor(group)
 	if why == "" {
-		why = g.unready(group)
+		why = fp.whyLeaseNotReady(group)
 	}
 	switch {
 	case why != "":
 		return nil, why
 	case node != first.Lease.Standby:
-		return nil, "its standby " + g.name(first.Lease.Standby) + " cannot take over, and no other standby takes part in its failover lease"
-	case !g.cannotServe(group):
+		return nil, "its standby " + fp.name(first.Lease.Standby) + " cannot take over, and no other standby takes part in its failover lease"
+	case !fp.cannotServe(group):
 		// After a deploy the lease stays, but the standby is not ready until it has the new image.
-		return nil, cmp.Or(g.pendingImage(group, node), g.pendingPath(group, node))
+		return nil, cmp.Or(fp.pendingImage(group, node), fp.pendingPath(group, node))
 	}
-	standby, _ := g.leaseOn(first, node)
+	// The home is lost. The failover still waits until its tasks have certainly stopped, and until it has been lost for
+	// failover_after.
+	standby, _ := fp.leaseOn(first, node)
 	lostFor := standby.Hearing.Silence
-	leased := slices.ContainsFunc(group, func(v *object.Volume) bool { return !g.leaseLapsed(v) })
-	if failed := g.diskFailed(group); failed != 0 && !g.endsInOrder(first) {
+	leased := slices.ContainsFunc(group, func(v *object.Volume) bool { return !fp.leaseLapsed(v) })
+	if failed := fp.diskFailed(group); failed != 0 && !fp.shutsDownCleanly(first) {
+		// A home with a failed disk still sends heartbeats, so the wait counts from the failure. Its lease is not waited
+		// for, because the leader dismisses it.
 		lostFor += time.Duration(max(standby.Hearing.Heard-failed, 0))
 	} else if leased {
-		return nil, g.stillHeard(first)
+		return nil, fp.whyLeaseAlive(first)
 	}
-	if lostFor < rules.FailoverWait(g.snap, g.usage, first) {
+	if lostFor < rules.FailoverWait(fp.snap, fp.usage, first) {
 		return nil, ""
 	}
-	due = &takeover{lossless: g.losesNothing(first), dismiss: leased}
+	due = &failoverPlan{lossless: fp.mustBeLossless(first), dismiss: leased}
 	for _, v := range group {
-		stored, _ := g.snap.Volumes.Get(v.ID)
+		stored, _ := fp.snap.Volumes.Get(v.ID)
 		due.group = append(due.group, stored)
-		due.heard = max(due.heard, g.lastHeard(v))
-		due.oldest = max(due.oldest, g.oldestAllowed(v, g.usage.Protection(v).MaxLoss))
+		due.heard = max(due.heard, fp.lastHeard(v))
+		due.oldest = max(due.oldest, fp.oldestAllowed(v, fp.usage.Protection(v).MaxLoss))
 	}
-	return due, g.results[errandKey{failOver, node, first.ID}].err
+	return due, fp.results[bgKey{failOver, node, first.ID}].err
 }
 
-// stillHeard returns a reason if the lease of a home that is down goes on being renewed, and otherwise "".
-func (g *guardian) stillHeard(v *object.Volume) string {
-	home, _ := g.snap.Nodes.Get(v.Home)
-	recent := min(lease.Length/2, g.now.Sub(time.Unix(0, home.StateSince))-unheard)
-	standby, answered := g.leaseOn(v, v.Lease.Standby)
-	switch own := g.hearing(v); {
+// whyLeaseAlive returns an explanation if a home is marked as down but its lease is still being renewed, and otherwise
+// "".
+func (fp *failoverPlanner) whyLeaseAlive(v *object.Volume) string {
+	home, _ := fp.snap.Nodes.Get(v.Home)
+	recent := min(lease.Length/2, fp.now.Sub(time.Unix(0, home.StateSince))-heartbeatTimeout)
+	standby, answered := fp.leaseOn(v, v.Lease.Standby)
+	switch own := fp.leaderHearing(v); {
 	case answered && standby.Hearing.Silence < recent:
-		return fmt.Sprintf("%s still receives heartbeats from %s, so the tasks there may still be running", g.name(v.Lease.Standby), g.name(v.Home))
+		return fmt.Sprintf("%s still receives heartbeats from %s, so the tasks there may still be running", fp.name(v.Lease.Standby), fp.name(v.Home))
 	case own.Heard != 0 && own.Silence < recent:
-		return fmt.Sprintf("the leader still receives heartbeats from %s, so the tasks there may still be running", g.name(v.Home))
+		return fmt.Sprintf("the leader still receives heartbeats from %s, so the tasks there may still be running", fp.name(v.Home))
 	}
 	return ""
 }
 
-// takeovers returns an errand for each group that is to fail over now.
-func (g *guardian) takeovers() (all []errand) {
-	for _, v := range g.drafts {
-		if v.Lease == nil || !g.surveyed(v) {
+// failoverRequests returns a request for each group that should fail over now.
+func (fp *failoverPlanner) failoverRequests() (all []bgRequest) {
+	for _, v := range fp.drafts {
+		if v.Lease == nil || !fp.polled(v) {
 			continue
 		}
-		group := g.housed(v)
-		if v != group[0] || !g.cannotServe(group) { // a group gets one errand, under the ID of its first volume
+		group := fp.groupWithHomes(v)
+		if v != group[0] || !fp.cannotServe(group) { // a group gets one request, under the ID of its first volume
 			continue
 		}
-		if t, _ := g.verdict(group); t != nil {
-			all = append(all, errand{errandKey: errandKey{failOver, v.Lease.Standby, v.ID}, again: errandPause, takeover: t})
+		if t, _ := fp.planFailover(group); t != nil {
+			all = append(all, bgRequest{bgKey: bgKey{failOver, v.Lease.Standby, v.ID}, again: bgRetry, plan: t})
 		}
 	}
 	return all
 }
 
-// leaseLapsed reports whether the lease of a volume has certainly lapsed. Neither the standby nor the leader may have
+// leaseLapsed reports whether the lease of a volume has certainly expired. Neither the standby nor the leader may have
 // renewed it during the same period of [lease.Wait]. The standby's period ends at its last report, so the leader must
 // have been silent for that long plus the age of the report.
-func (g *guardian) leaseLapsed(v *object.Volume) bool {
-	if g.noticeOf(v).Released {
+func (fp *failoverPlanner) leaseLapsed(v *object.Volume) bool {
+	if fp.noticeOf(v).Released {
 		return true
 	}
-	state, _ := g.leaseOn(v, v.Lease.Standby)
-	sinceReport := g.now.Sub(g.disks.surveys[v.Lease.Standby].asked)
+	state, _ := fp.leaseOn(v, v.Lease.Standby)
+	sinceReport := fp.now.Sub(fp.disks.inventories[v.Lease.Standby].asked)
 	standbySilent := state.Hearing.Heard != 0 && state.Hearing.Silence >= lease.Wait
-	return standbySilent && g.hearing(v).Silence >= lease.Wait+sinceReport
+	return standbySilent && fp.leaderHearing(v).Silence >= lease.Wait+sinceReport
 }
 
 // failOver promotes the standby's copies. It changes nothing if a record has changed since s.
-func (k *keeper) failOver(ctx context.Context, s *store.Snapshot, t *takeover) error {
+func (ctl *controller) failOver(ctx context.Context, s *store.Snapshot, t *failoverPlan) error {
 	first := t.group[0]
 	node := first.Lease.Standby
 	for _, v := range t.group {
-		if err := prepare(ctx, k.Nodes, s, v, node); err != nil {
+		if err := prepareNode(ctx, ctl.Nodes, s, v, node); err != nil {
 			return err
 		}
 	}
-	pieces, err := k.Nodes.Pieces(ctx, node, volumerpc.Measure{})
+	pieces, err := ctl.Nodes.Pieces(ctx, node, volumerpc.Measure{})
 	if err != nil {
 		return err
 	}
@@ -140,25 +147,27 @@ func (k *keeper) failOver(ctx context.Context, s *store.Snapshot, t *takeover) e
 	if err != nil {
 		return err
 	}
+	// The promotion would succeed, but the home still holds its lease. Only tell it to stop: a later pass promotes the
+	// copy once the lease is released.
 	if t.dismiss {
 		for _, v := range t.group {
-			k.grantor.Dismiss(lease.TermOf(v.Lease.Key))
+			ctl.grantor.Dismiss(lease.TermOf(v.Lease.Key))
 		}
 		return nil
 	}
-	if _, err = k.Store.Propose(ctx, tx); errors.Is(err, store.ErrSequence) {
-		return nil // a record or the home's node has changed, so the next round decides again
+	if _, err = ctl.Store.Propose(ctx, tx); errors.Is(err, store.ErrSequence) {
+		return nil // a record or the home's node has changed, so the next pass decides again
 	}
 	if err == nil {
-		k.Logger.WarnContext(ctx, "volume failed over to its standby", "volume", first.Name, "from", rules.NodeName(s, first.Home), "to", rules.NodeName(s, node))
+		ctl.Logger.WarnContext(ctx, "volume failed over to its standby", "volume", first.Name, "from", rules.NodeName(s, first.Home), "to", rules.NodeName(s, node))
 	}
 	return err
 }
 
 // promote returns the transaction of a failover. pieces are all directories and earlier states that the standby has.
-func (t *takeover) promote(s *store.Snapshot, pieces []rules.Piece, now time.Time) (*store.Tx, error) {
+func (t *failoverPlan) promote(s *store.Snapshot, pieces []rules.Piece, now time.Time) (*store.Tx, error) {
 	first := t.group[0]
-	// Data that was set aside, or is of a former swarm, is only for a user to choose.
+	// Only a user may choose data that was set aside, or that is from a former swarm.
 	own := slices.DeleteFunc(slices.Clone(pieces), func(p rules.Piece) bool {
 		return p.Role == rules.Aside || !slices.ContainsFunc(t.group, func(v *object.Volume) bool { return p.ID == v.ID && p.Epoch == v.Epoch })
 	})
@@ -178,6 +187,7 @@ func (t *takeover) promote(s *store.Snapshot, pieces []rules.Piece, now time.Tim
 			return nil, fmt.Errorf("%s has no copies of the volumes %s and %s from the same point in time", rules.NodeName(s, first.Lease.Standby), first.Name, v.Name)
 		}
 		promoted := rules.Promoted(s, promotions[i], own)
+		// Writes between Taken and Heard are reported as lost, so the two are equal only if no write can be missing.
 		heard := max(t.heard, promotions[i].Taken+1)
 		if t.lossless {
 			heard = promotions[i].Taken

@@ -30,9 +30,9 @@ type leased struct {
 	shutdown *rules.Shutdown
 	// age is that of the inventories.
 	age time.Duration
-	// more adds further objects, and results are those of the errands.
+	// more adds further objects, and results are those of the background requests.
 	more    func(*testing.T, *storetest.Local)
-	results map[errandKey]result
+	results map[bgKey]bgResult
 }
 
 func (l *leased) Hearing(string, time.Time) lease.Hearing { return l.leader }
@@ -77,7 +77,7 @@ func (l *leased) disks() *disks {
 	for id, inv := range inventories {
 		if n := l.nodes[id]; n != nil && serves(n) {
 			inv.Free = 1 << 30
-			d.put(id, survey{Inventory: inv, began: 100, asked: noon.Add(-l.age)})
+			d.put(id, nodeInventory{Inventory: inv, began: 100, asked: noon.Add(-l.age)})
 		}
 	}
 	return d
@@ -98,10 +98,10 @@ func (l *leased) outcome(t *testing.T) string {
 		l.more(t, s)
 	}
 	for range 5 {
-		r := newRound(s.Snapshot(), d, noon)
+		r := newPass(s.Snapshot(), d, noon)
 		r.results = forRevision(r, l.results)
-		r.guardian.promises = l
-		r.guardian.newKey = func() []byte { return []byte("second") }
+		r.failovers.renewals = l
+		r.failovers.newKey = func() []byte { return []byte("second") }
 		if tx := r.decide(); !tx.Empty() {
 			if _, err := s.Propose(t.Context(), tx); err != nil {
 				t.Fatal(err)
@@ -113,8 +113,8 @@ func (l *leased) outcome(t *testing.T) string {
 			term = string(v.Lease.Key) + map[bool]string{true: " ends"}[v.Lease.Ending] + map[bool]string{true: " is held"}[v.Lease.Held]
 		}
 		next := "ready"
-		for _, e := range r.guardian.takeovers() {
-			next = map[bool]string{true: "is dismissed", false: "fails over"}[e.takeover.dismiss]
+		for _, e := range r.failovers.failoverRequests() {
+			next = map[bool]string{true: "is dismissed", false: "fails over"}[e.plan.dismiss]
 		}
 		return term + ": " + cmp.Or(v.NoFailover, next)
 	}
@@ -122,7 +122,7 @@ func (l *leased) outcome(t *testing.T) string {
 	return ""
 }
 
-func TestGuard_KeepsALeaseOnlyWhileAFailoverIsPossible(t *testing.T) {
+func TestUpdateLease_KeepsALeaseOnlyWhileAFailoverIsPossible(t *testing.T) {
 	awayAfterLastRound := func(l *leased) {
 		l.nodes["b"].Status.State = swarm.NodeStateDisconnected
 		l.home.Notice = lease.Notice{Shutdown: true, Stopped: 1}
@@ -162,8 +162,8 @@ func TestGuard_KeepsALeaseOnlyWhileAFailoverIsPossible(t *testing.T) {
 		"maintenance":                 {func(l *leased) { l.nodes["a"].Spec.Labels = map[string]string{labelspec.Maintenance: "active"} }, "first is held: a was shut down or is in maintenance"},
 		"it has just failed over":     {func(l *leased) { l.v.Copies[0].Epoch = 1 }, "first ends: b has no complete copy"},
 		"the lease has lapsed":        {func(l *leased) { l.home.Lapsed = true }, "first ends: its failover lease is not active"},
-		"no question arrives":         {func(l *leased) { l.leader.Silence = unheard }, "first ends: its failover lease is not active"},
-		"it may just have lost power": {func(l *leased) { l.leader.Silence, l.age = unheard, time.Second }, "first is held: ready"},
+		"no question arrives":         {func(l *leased) { l.leader.Silence = heartbeatTimeout }, "first ends: its failover lease is not active"},
+		"it may just have lost power": {func(l *leased) { l.leader.Silence, l.age = heartbeatTimeout, time.Second }, "first is held: ready"},
 		"the home has rebooted":       {func(l *leased) { l.home = lease.State{} }, "second: its failover lease is not active"},
 		"the copy is old":             {func(l *leased) { l.v.Copies[0].Taken = ago(3 * time.Minute) }, "first is held: the copy of volume pg"},
 		"the standby hears nothing":   {func(l *leased) { l.standby.Hearing = lease.Hearing{} }, "first is held: b has not heard from a"},
@@ -279,12 +279,12 @@ func TestUnready_WhileTheCopiesOfAGroupShowDifferentInstants(t *testing.T) {
 			tx.Create(l.nodes["b"])
 		})
 		d := l.disks()
-		standby := d.surveys["b"]
+		standby := d.inventories["b"]
 		standby.Leases = append(standby.Leases, lease.State{Volume: "id2", Term: l.standby.Term, Hearing: l.standby.Hearing})
-		d.surveys["b"] = standby
-		g := &newRound(snap, d, noon).guardian
-		g.promises = l
-		if got := g.unready([]*object.Volume{l.v, wal}); got != c.want {
+		d.inventories["b"] = standby
+		g := &newPass(snap, d, noon).failovers
+		g.renewals = l
+		if got := g.whyLeaseNotReady([]*object.Volume{l.v, wal}); got != c.want {
 			t.Errorf("%+v: got %q", c, got)
 		}
 	}
@@ -320,8 +320,8 @@ func TestTakeover_PromotesOnlyOneInstantWithinMaxLoss(t *testing.T) {
 		"one was only set aside": {[]rules.Piece{piece(l.v, rules.Copy, 0), piece(wal, rules.Aside, 0)}, "no copy of volume wal"},
 	} {
 		group := []*object.Volume{rules.Named(snap, "pg"), rules.Named(snap, "wal")}
-		_, err := (&takeover{group: group, heard: ago(0), oldest: ago(2 * time.Minute)}).promote(snap, c.pieces, noon)
-		if got := text(err); !strings.Contains(got, c.want) || c.want == "" && err != nil {
+		_, err := (&failoverPlan{group: group, heard: ago(0), oldest: ago(2 * time.Minute)}).promote(snap, c.pieces, noon)
+		if got := errorText(err); !strings.Contains(got, c.want) || c.want == "" && err != nil {
 			t.Errorf("%s: got %q, want %q", name, got, c.want)
 		}
 	}
@@ -336,7 +336,7 @@ func TestLeaseErrands_LeaveAStandbyThatKeepsAHomeAlive(t *testing.T) {
 		s.Write(t, func(tx *store.Tx) { tx.Create(&object.Cluster{ID: "swarm", Format: rules.FailoverFormat}) })
 		snap := s.Write(t, func(tx *store.Tx) { tx.Create(l.v) })
 		got := ""
-		for _, e := range newRound(snap, l.disks(), noon).guardian.leaseErrands() {
+		for _, e := range newPass(snap, l.disks(), noon).failovers.leaseRequests() {
 			got += e.node
 		}
 		if got != want {
@@ -354,7 +354,7 @@ func TestNoteUnready_AddsUpReadinessThatComesAndGoes(t *testing.T) {
 		"mostly ready":     {10 * time.Second, 50 * time.Second, func(d time.Duration) bool { return d == 10*time.Second }},
 		"long mended":      {24 * time.Hour, 10 * time.Minute, func(d time.Duration) bool { return d == 24*time.Hour }},
 	} {
-		g, v := &guardian{clock: new(clock)}, new(object.Volume)
+		g, v := &failoverPlanner{clock: new(clock)}, new(object.Volume)
 		g.now = noon
 		for range 30 {
 			g.noteUnready(v, "")

@@ -32,12 +32,12 @@ type twoVolumes struct {
 	uploaded string
 	reowned  bool
 	spec     func(*swarm.ServiceSpec)
-	// results are those of the errands.
-	results map[errandKey]result
+	// results are those of the background requests.
+	results map[bgKey]bgResult
 }
 
 // settle decides until nothing changes. The disks have what the records said at first.
-func (g twoVolumes) settle(t *testing.T) *round {
+func (g twoVolumes) settle(t *testing.T) *pass {
 	t.Helper()
 	s, d, w := storetest.New(t), newDisks(), world{nodes: g.nodes}
 	g.pg.ID, g.pg.Name, g.wal.ID, g.wal.Name = "id", "pg", "wal", "wal"
@@ -61,7 +61,7 @@ func (g twoVolumes) settle(t *testing.T) *round {
 			}
 			tx.Create(n)
 			if g.nodes[id] != "down" {
-				d.put(id, survey{Inventory: volumerpc.Inventory{Held: has[id], Free: 1 << 30}, began: 100, at: noon})
+				d.put(id, nodeInventory{Inventory: volumerpc.Inventory{Held: has[id], Free: 1 << 30}, began: 100, at: noon})
 			}
 		}
 	})
@@ -79,7 +79,7 @@ func (g twoVolumes) settle(t *testing.T) *round {
 		tx.Update(task)
 	})
 	for range 5 {
-		r := newRound(s.Snapshot(), d, noon)
+		r := newPass(s.Snapshot(), d, noon)
 		r.results = forRevision(r, g.results)
 		tx := r.decide()
 		if tx.Empty() {
@@ -97,7 +97,7 @@ func copiedTo(node string, age time.Duration, err string) []object.VolumeCopy {
 	return []object.VolumeCopy{{Node: node, Epoch: 2, Taken: ago(age), Tried: ago(age), Error: err}}
 }
 
-func TestRound_AGroupIsCopiedTogether(t *testing.T) {
+func TestPass_AGroupIsCopiedTogether(t *testing.T) {
 	asks := func(copies []object.VolumeCopy) object.Volume {
 		return object.Volume{Options: map[string]string{"copies": "2", "every": "2m"}, Copies: copies}
 	}
@@ -167,7 +167,7 @@ func TestRefresh_TheFirstRoundTakesAllSnapshots(t *testing.T) {
 	}
 }
 
-func TestRound_OnlyVacantVolumesLeaveALostNode(t *testing.T) {
+func TestPass_OnlyVacantVolumesLeaveALostNode(t *testing.T) {
 	for name, c := range map[string]struct {
 		twoVolumes
 		want bool
@@ -199,7 +199,7 @@ func TestRound_OnlyVacantVolumesLeaveALostNode(t *testing.T) {
 	}
 }
 
-func TestRound_AnEmptyStartClearsItsNodeFirst(t *testing.T) {
+func TestPass_AnEmptyStartClearsItsNodeFirst(t *testing.T) {
 	for disks, want := range map[string]string{"a:copy/1": "set aside on a", "a:home/1": "set aside on a", "a:part/1": "delete on a", "": "activate on a"} {
 		w := world{v: object.Volume{Origin: object.OriginNew, Chosen: 1}, disks: disks}
 		if got := w.settle(t); got != "a/2 new; "+want {
@@ -208,7 +208,7 @@ func TestRound_AnEmptyStartClearsItsNodeFirst(t *testing.T) {
 	}
 }
 
-func TestRoundDue_TheEmptyCopyOfANewVolumeDoesNotWaitTheInterval(t *testing.T) {
+func TestSyncDue_TheEmptyCopyOfANewVolumeDoesNotWaitTheInterval(t *testing.T) {
 	r := twoVolumes{pg: object.Volume{Options: map[string]string{"copies": "2"}}}.settle(t)
 	for name, c := range map[string]struct {
 		age, tried time.Duration
@@ -225,7 +225,7 @@ func TestRoundDue_TheEmptyCopyOfANewVolumeDoesNotWaitTheInterval(t *testing.T) {
 		v := object.Copy(r.byID["id"])
 		v.CreatedAt = noon.Add(-c.age)
 		standby := &object.VolumeCopy{Epoch: v.Epoch, Taken: ago(c.tried), Tried: ago(c.tried), Measured: !c.moved, Files: c.files}
-		if got := r.copier.roundDue(v, standby); got != c.want {
+		if got := r.copier.syncDue(v, standby); got != c.want {
 			t.Errorf("%s: a round is due: %v", name, got)
 		}
 	}

@@ -12,18 +12,19 @@ import (
 	rules "skep/store/volumes"
 )
 
-// A node that may become a volume's home, because it has a standby copy or is the target of a move, pulls the images
-// of the volume's services in advance. Later the registry may be out of reach, and an image that was built or loaded
-// on the present home would be lost with it.
+// A node that may become a volume's home, because it has a standby copy or is the target of a move, pulls the images of
+// the volume's services in advance. Later the registry may be out of reach, and an image that was built or loaded on
+// the present home would be lost with it.
 //
-// For standbys the pulls are errands, which the loop repeats in the background (errands.go). A move pulls as part of
-// its job.
+// For standbys the pulls are background requests, which the loop repeats (background.go). A move pulls as part of its
+// job.
 //
-// imagehost.Copier sends the same request, but is content with any two nodes, and believes their lists of images. A lease
-// needs the answer of one certain node, which includes its trust policy and images that are named by ID.
+// imagehost.Copier sends the same request, but only needs an image on any two nodes, and relies on their image lists. A
+// failover depends on one particular node, so that node must try the pull itself. This also checks its trust policy,
+// and images that are specified by ID.
 
-// fetchAgain is how often a standby is asked whether it still has an image. A user may have pruned it.
-const fetchAgain = 5 * time.Minute
+// imageCheckInterval is how often a standby is asked whether it still has an image. A user may have pruned it.
+const imageCheckInterval = 5 * time.Minute
 
 // revisionsOf returns the revisions of the services whose tasks would start on the next home of a volume.
 func revisionsOf(s *store.Snapshot, usage *rules.Usage, v *object.Volume) (revs []*object.Revision) {
@@ -39,7 +40,7 @@ func revisionsOf(s *store.Snapshot, usage *rules.Usage, v *object.Volume) (revs 
 	return revs
 }
 
-// hasCompleted reports whether the tasks of a service have run to their end, and its restart policy starts no others.
+// hasCompleted reports whether the tasks of a service have run to completion, and its restart policy starts no others.
 func hasCompleted(s *store.Snapshot, svc *object.Service) bool {
 	if !rules.MayComplete(&svc.Spec) {
 		return false
@@ -51,28 +52,28 @@ func hasCompleted(s *store.Snapshot, svc *object.Service) bool {
 	return slices.ContainsFunc(tasks, isComplete) && !slices.ContainsFunc(tasks, wanted)
 }
 
-// imageErrands returns an errand for each image that a standby needs. If a standby cannot start the tasks, the other
+// imageRequests returns a request for each image that a standby needs. If a standby cannot start the tasks, the other
 // nodes try the images in turn, until one can take its place.
-func (g *guardian) imageErrands() (all []errand) {
+func (fp *failoverPlanner) imageRequests() (all []bgRequest) {
 	add := func(v *object.Volume, node string) {
-		if !g.up(node) || !g.supportsFailover(node) {
+		if !fp.up(node) || !fp.supportsFailover(node) {
 			return
 		}
-		for _, rev := range revisionsOf(g.snap, g.usage, v) {
-			all = append(all, errand{errandKey: errandKey{fetchImage, node, rev.Key()}, again: fetchAgain, revision: rev})
+		for _, rev := range revisionsOf(fp.snap, fp.usage, v) {
+			all = append(all, bgRequest{bgKey: bgKey{fetchImage, node, rev.Key()}, again: imageCheckInterval, revision: rev})
 		}
 	}
-	for _, v := range g.drafts {
+	for _, v := range fp.drafts {
 		standbys := standbyNodes([]*object.Volume{v})
 		for _, node := range standbys {
 			add(v, node)
 		}
-		if len(standbys) == 0 || !slices.ContainsFunc(standbys, func(node string) bool { return g.isUseless(g.group(v), node) }) {
+		if len(standbys) == 0 || !slices.ContainsFunc(standbys, func(node string) bool { return fp.isUseless(fp.group(v), node) }) {
 			continue
 		}
-		for _, node := range g.substitutes(g.group(v), standbys) {
+		for _, node := range fp.substitutes(fp.group(v), standbys) {
 			add(v, node)
-			if g.missingImage(g.group(v), node) == "" {
+			if fp.missingImage(fp.group(v), node) == "" {
 				break
 			}
 		}
@@ -83,7 +84,7 @@ func (g *guardian) imageErrands() (all []errand) {
 // missingImage returns why a node has failed to pull an image that a group of volumes needs, or "".
 func (e *evidence) missingImage(group []*object.Volume, node string) string {
 	for _, rev := range e.revisions(group) {
-		if res := e.results[errandKey{fetchImage, node, rev.Key()}]; res.err != "" {
+		if res := e.results[bgKey{fetchImage, node, rev.Key()}]; res.err != "" {
 			return fmt.Sprintf("it cannot get the image of service %s: %s", rev.Service.Name, res.err)
 		}
 	}
@@ -93,7 +94,7 @@ func (e *evidence) missingImage(group []*object.Volume, node string) string {
 // pendingImage names an image of a group's services for which a node has no result yet, or returns "".
 func (e *evidence) pendingImage(group []*object.Volume, node string) string {
 	for _, rev := range e.revisions(group) {
-		if _, ended := e.results[errandKey{fetchImage, node, rev.Key()}]; !ended {
+		if _, ended := e.results[bgKey{fetchImage, node, rev.Key()}]; !ended {
 			return fmt.Sprintf("%s is still pulling the image of service %s", e.name(node), rev.Service.Name)
 		}
 	}

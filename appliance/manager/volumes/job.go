@@ -19,18 +19,21 @@ import (
 	rules "skep/store/volumes"
 )
 
+// A job carries out one step (steps.go) in its own goroutine, by sending requests to nodes. It does not write to the
+// store. It returns an effect, which the loop applies if the record is still at the same epoch and in the same move.
+
 const (
-	// patience is how many times a step is tried while its node cannot be reached.
-	patience = 10
-	// maxRounds is how many times a move copies before it stops the tasks, and quick the duration
-	// of a round after which it does not copy again.
-	maxRounds = 5
-	quick     = time.Second
-	// maxError limits the text of a node in a record.
+	// maxTransientFailures is how many times a step is tried while its node cannot be reached.
+	maxTransientFailures = 10
+	// maxPrecopySyncs is the most syncs that a move runs before it stops the tasks. A sync that is faster than quickSync
+	// leaves so little to send that no further one is needed.
+	maxPrecopySyncs = 5
+	quickSync       = time.Second
+	// maxError limits the length of a node's error message in a record.
 	maxError = 1000
 )
 
-// effect changes a copy of a record by the result of a step.
+// effect applies the result of a step to a copy of a record.
 type effect func(v *object.Volume, now time.Time)
 
 // job is a step that is being carried out.
@@ -42,7 +45,7 @@ type job struct {
 	v    *object.Volume
 	// batch has v, and the records of the step's other volumes.
 	batch []*object.Volume
-	// first is set for a first copy.
+	// first is set if the target has no complete copy yet, so that the job may take hours.
 	first bool
 	// failures counts the earlier attempts at this step.
 	failures    int
@@ -72,7 +75,7 @@ func (j *job) progress(done, total int64) {
 	j.total.Store(total)
 }
 
-// perform carries the step out. The effect may be nil, and may be that of the failure.
+// perform carries out the step. The effect may be nil. It may also come with an error, and then records that failure.
 func (j *job) perform(ctx context.Context) (effect, error) {
 	switch j.action {
 	case activate:
@@ -102,14 +105,17 @@ func (j *job) perform(ctx context.Context) (effect, error) {
 	}
 }
 
-// passing reports whether an error is likely to be temporary, as after a change of leader or a restart of
-// a node. The step is then tried again, and the record does not show the error.
-func (j *job) passing(err error) bool { return errdefs.IsUnavailable(err) && j.failures < patience }
+// isTransient reports whether an error is likely to be temporary, as after a change of leader or a restart of a node.
+// The step is then tried again, and the record does not show the error.
+func (j *job) isTransient(err error) bool {
+	return errdefs.IsUnavailable(err) && j.failures < maxTransientFailures
+}
 
+// activate makes the job's node start the record's epoch as the home, with the data that Origin names.
 func (j *job) activate(ctx context.Context) (effect, error) {
 	from := volumerpc.Source{Origin: j.v.Origin, Key: j.v.Source, Continues: !rules.Chosen(j.snap, j.v)}
 	err := j.nodes.Activate(ctx, j.node, j.ref, from)
-	if j.passing(err) {
+	if j.isTransient(err) {
 		return nil, err
 	}
 	return func(v *object.Volume, _ time.Time) {
@@ -126,7 +132,7 @@ func (j *job) activate(ctx context.Context) (effect, error) {
 	}, err
 }
 
-// drop deletes a directory. If the reason is that the home has its data, the home is asked once more first.
+// drop deletes a directory. If that is safe only because the home has the same data, it checks the home again first.
 func (j *job) drop(ctx context.Context) (effect, error) {
 	if j.trustsHome {
 		if err := j.checkHome(ctx); err != nil {
@@ -134,20 +140,20 @@ func (j *job) drop(ctx context.Context) (effect, error) {
 		}
 	}
 	err := j.nodes.Drop(ctx, j.node, j.ref, j.role)
-	if err == nil || j.passing(err) {
+	if err == nil || j.isTransient(err) {
 		return nil, err
 	}
 	return func(v *object.Volume, _ time.Time) {
 		if v.Removing {
-			v.Error = rules.NodeName(j.snap, j.node) + " cannot delete it: " + text(err)
+			v.Error = rules.NodeName(j.snap, j.node) + " cannot delete it: " + errorText(err)
 		}
 	}, err
 }
 
-// checkHome fails unless the home is still confirmed. Its last inventory may be a minute old, and a
-// node can return with an older disk too quickly to be missed.
+// checkHome fails unless the home is still confirmed. Its last inventory may be a minute old, and a node can return
+// with an older disk so quickly that the leader never sees it down.
 func (j *job) checkHome(ctx context.Context) error {
-	limited, cancel := context.WithTimeout(ctx, surveyTimeout)
+	limited, cancel := context.WithTimeout(ctx, inventoryTimeout)
 	defer cancel()
 	inventory, err := j.nodes.List(limited, j.v.Home, backedUpOn(j.snap, j.v.Home)...)
 	if err != nil {
@@ -164,53 +170,58 @@ func (j *job) checkHome(ctx context.Context) error {
 	return nil
 }
 
-// forMove returns the effect of a step of a move: the given one, or the end of the move.
+// forMove turns the result of a move's step into an effect. After a success that is e. After a failure that is not
+// worth retrying, it is an effect that abandons the move.
 func (j *job) forMove(e effect, err error) (effect, error) {
 	switch {
 	case err == nil:
 		return e, nil
-	case j.passing(err), j.handsOver() && j.failures < patience:
+	case j.isTransient(err), j.handsOver() && j.failures < maxTransientFailures:
 		return nil, err
 	}
 	return func(v *object.Volume, now time.Time) { rules.Abandon(v, j.text(err), now) }, err
 }
 
-// handsOver reports whether the job takes a volume from a home in maintenance. Giving up would not bring its tasks back.
+// handsOver reports whether the job takes a volume from a home in maintenance. Such a job is retried after any error,
+// because abandoning the move would not bring the tasks back.
 func (j *job) handsOver() bool {
 	home, member := j.snap.Nodes.Get(j.v.Home)
 	return j.action == finish && member && homes.Restarting(home)
 }
 
+// copy runs one sync from the home to the job's node.
 func (j *job) copy(ctx context.Context, mode volumerpc.Mode, rate int64) (volumerpc.Result, error) {
 	o := rules.OptionsOf(j.v)
 	round := volumerpc.Round{Ref: j.ref, From: j.v.Home, To: j.node, Mode: mode, Rate: rate, MaxPause: o.MaxPause, MayShrink: o.MayShrink}
 	if j.move != "" {
 		round.Move = j.move
-		return j.carry(ctx, round)
+		return j.syncForMove(ctx, round)
 	}
 	return j.nodes.Copy(ctx, round, j.progress)
 }
 
-// precopy sends the data while tasks run, again and again while that leaves much less to send.
-// A whole copy is the fallback if the home is lost now, so it is only given snapshots. If none
-// can be taken, the last round makes up for it.
+// precopy sends the data while the tasks run, and repeats that as long as each sync is much shorter than the last. This
+// keeps the final sync, and with it the downtime, short.
+//
+// If the target already has a complete copy, that copy is the fallback should the home be lost during the move. It must
+// stay consistent, so it only gets snapshots. If no snapshot can be taken, the final sync sends everything.
 func (j *job) precopy(ctx context.Context) (effect, error) {
-	if err := prepare(ctx, j.nodes, j.snap, j.v, j.node); err != nil {
+	if err := prepareNode(ctx, j.nodes, j.snap, j.v, j.node); err != nil {
 		return nil, err
 	}
 	rate := cmp.Or(j.v.Move.Rate, rules.OptionsOf(j.v).Rate)
 	mode := volumerpc.Live
-	if wholeCopy(j.v, j.node) {
+	if hasCompleteCopy(j.v, j.node) {
 		mode = volumerpc.Instant
 	}
 	var before time.Duration
-	for left := maxRounds; left > 0; {
+	for left := maxPrecopySyncs; left > 0; {
 		began := time.Now()
 		sent, err := j.copy(ctx, mode, rate)
 		noSnapshot := mode == volumerpc.Instant && err != nil && !errdefs.IsUnavailable(err)
 		if noSnapshot {
-			// The fault may be the target's, and must then end the move before any task stops.
-			if err = j.dryRound(ctx); err == nil {
+			// The fault may be the target's, and must then fail the move before any task stops.
+			if err = j.dryRunSync(ctx); err == nil {
 				break
 			}
 		}
@@ -218,13 +229,13 @@ func (j *job) precopy(ctx context.Context) (effect, error) {
 			return nil, err
 		}
 		if sent.Preparing {
-			continue // or the stopped tasks would wait for the target, and it might lose its earlier states all the same
+			continue // the target is still securing its earlier states; stopped tasks should not wait for that, and it might lose them
 		}
 		left--
 		took := time.Since(began)
-		// If a round is hardly shorter than the one before, the tasks write as fast as we copy.
+		// If a sync is hardly shorter than the one before, the tasks write as fast as we copy.
 		stalls := before != 0 && took > before*3/4
-		if took < quick || stalls {
+		if took < quickSync || stalls {
 			break
 		}
 		before = took
@@ -232,8 +243,8 @@ func (j *job) precopy(ctx context.Context) (effect, error) {
 	return func(v *object.Volume, _ time.Time) { v.Move.Phase = object.MoveCopied }, nil
 }
 
-// dryRound fails if the target would refuse the last round. An earlier version cannot be asked.
-func (j *job) dryRound(ctx context.Context) error {
+// dryRunSync fails if the target would refuse the final sync. Older nodes do not support a dry run, and pass.
+func (j *job) dryRunSync(ctx context.Context) error {
 	if !keepsLineage(j.snap, j.v.Home) || !keepsLineage(j.snap, j.node) {
 		return nil
 	}
@@ -241,18 +252,18 @@ func (j *job) dryRound(ctx context.Context) error {
 	return err
 }
 
-// finish closes the home and sends the rest, as fast as it can, because the tasks wait.
+// finish closes the home and runs the final sync. It has no rate limit, because the tasks are stopped.
 func (j *job) finish(ctx context.Context) (effect, error) {
 	if err := j.nodes.Close(ctx, j.v.Home, j.ref); err != nil {
 		return nil, err
 	}
 	sent, err := j.copy(ctx, volumerpc.Final, 0)
 	return func(v *object.Volume, now time.Time) {
-		// The target has a whole copy now. If the move fails after all, one that is no standby expires.
+		// The target has a complete copy now. If the move still fails, that copy expires, unless the node is a standby.
 		if rules.CopyOn(v, j.node) == nil {
-			entry(v, j.node).Until = now.Add(spare).UnixNano()
+			ensureCopy(v, j.node).Until = now.Add(spareCopyLife).UnixNano()
 		}
-		c := entry(v, j.node)
+		c := ensureCopy(v, j.node)
 		c.Epoch = j.ref.Epoch
 		noteCopied(c, sent)
 		c.Error = ""
@@ -272,17 +283,18 @@ func (j *job) unpack(ctx context.Context) (effect, error) {
 	return func(v *object.Volume, _ time.Time) { v.Move.Phase = object.MoveCopied }, err
 }
 
-// text returns the error of a step for its record. The wire knows nodes only by their IDs, and users by their names.
+// text returns the error of a step as it goes into the record. It replaces node IDs, which the RPC layer uses, with the
+// names that users know.
 func (j *job) text(err error) string {
-	s := text(err)
+	s := errorText(err)
 	for _, id := range []string{j.node, j.v.Home} {
 		s = strings.ReplaceAll(s, "node "+id+":", "node "+rules.NodeName(j.snap, id)+":")
 	}
 	return s
 }
 
-// text returns an error as it can be stored.
-func text(err error) string {
+// errorText returns an error's message in a form that can be stored: truncated, and valid UTF-8.
+func errorText(err error) string {
 	if err == nil {
 		return ""
 	}

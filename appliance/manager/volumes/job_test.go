@@ -40,7 +40,7 @@ func TestDrop_AsksTheHomeOnceMore(t *testing.T) {
 		"it has nothing":        {&changedHome{}, false},
 		"it does not answer":    {&changedHome{err: errors.New("no route")}, false},
 	} {
-		s := tidyStep(drop, v, &dir{Held: volumerpc.Held{Ref: refOf(v), Role: volumerpc.Copy, Taken: 1}, node: "b"})
+		s := cleanupStep(drop, v, &dir{Held: volumerpc.Held{Ref: refOf(v), Role: volumerpc.Copy, Taken: 1}, node: "b"})
 		_, err := (&job{step: s, nodes: c.nodes, snap: r.snap, v: v}).perform(t.Context())
 		if c.nodes.dropped != c.want || (err == nil) != c.want {
 			t.Errorf("%s: the copy is deleted: %t, with the error %v", name, c.nodes.dropped, err)

@@ -23,14 +23,14 @@ type Config struct {
 	Store  store.Proposer
 	Nodes  volumerpc.Nodes
 	Logger *slog.Logger
-	// Listen receives the questions of homes for their leases. Leads fails unless a quorum confirms
-	// during the call that this manager leads. Both are used only for volumes that fail over.
+	// Listen receives the homes' lease heartbeats. Leads fails unless a quorum confirms, during the call, that this
+	// manager is the leader. Both are used only for volumes with automatic failover.
 	Listen lease.Listener
 	Leads  func(context.Context) error
 }
 
-// keeper is the state of the loop during one term. Only the loop's goroutine uses its maps.
-type keeper struct {
+// controller is the state of the loop while this manager is the leader. Only the loop's goroutine uses its maps.
+type controller struct {
 	Config
 	disks *disks
 	// asking has the nodes whose inventories are being requested.
@@ -38,35 +38,36 @@ type keeper struct {
 	// jobs has the steps that are running, and failed those that wait for another attempt.
 	jobs   map[step]*job
 	failed map[step]failure
-	// running has the errands that are running, and results how those that are still due last ended.
-	running map[errandKey]bool
-	results map[errandKey]result
+	// running has the background requests in progress, and results the last outcome of those that are still needed.
+	running map[bgKey]bool
+	results map[bgKey]bgResult
 	// grantor listens only while granting is set.
 	grantor  *lease.Grantor
 	granting bool
 
 	wg sync.WaitGroup
-	// ended receives a function from each goroutine that ends. The loop calls it to take over the result.
+	// ended receives a function from each goroutine that finishes. The loop calls it to record the result, so the maps
+	// need no lock.
 	ended chan func() error
 }
 
-// Run looks after the swarm's volumes until ctx ends or the store fails. While there are none,
-// it asks no node and sets no timer.
+// Run manages the swarm volumes until ctx is done or the store fails. While there are no volumes, it polls no node and
+// sets no timer.
 func Run(ctx context.Context, cfg Config) error {
-	k := &keeper{
+	ctl := &controller{
 		Config: cfg, disks: newDisks(), asking: map[string]bool{}, jobs: map[step]*job{}, failed: map[step]failure{},
-		running: map[errandKey]bool{}, results: map[errandKey]result{}, ended: make(chan func() error),
+		running: map[bgKey]bool{}, results: map[bgKey]bgResult{}, ended: make(chan func() error),
 	}
-	k.grantor = lease.NewGrantor(k.leaseKey, cfg.Leads)
-	k.disks.began = time.Now()
+	ctl.grantor = lease.NewGrantor(ctl.leaseKey, cfg.Leads)
+	ctl.disks.began = time.Now()
 	ctx, cancel := context.WithCancel(ctx)
-	defer k.wg.Wait()
+	defer ctl.wg.Wait()
 	defer cancel()
 	for {
-		ch := k.Store.Since(0)
-		next, err := k.turn(ctx, ch.Snapshot)
+		ch := ctl.Store.Since(0)
+		next, err := ctl.runPass(ctx, ch.Snapshot)
 		if err == nil {
-			err = k.wait(ctx, ch, next)
+			err = ctl.wait(ctx, ch, next)
 		}
 		if err != nil {
 			return err
@@ -74,36 +75,37 @@ func Run(ctx context.Context, cfg Config) error {
 	}
 }
 
-// turn decides once. It either changes records, which makes the loop turn again, or begins steps.
-func (k *keeper) turn(ctx context.Context, s *store.Snapshot) (next time.Time, err error) {
-	idle := s.Volumes.Len() == 0 && len(k.jobs) == 0 && !k.disks.anyLeases()
+// runPass runs one pass, and returns when the next one is due. If the pass changes records, the next one follows at
+// once. Requests to nodes start only when no record changes, so they are always based on committed state.
+func (ctl *controller) runPass(ctx context.Context, s *store.Snapshot) (next time.Time, err error) {
+	idle := s.Volumes.Len() == 0 && len(ctl.jobs) == 0 && !ctl.disks.anyLeases()
 	if idle {
-		clear(k.disks.surveys)
-		clear(k.disks.unsure)
+		clear(ctl.disks.inventories)
+		clear(ctl.disks.unreliable)
 		return next, nil
 	}
-	k.forgetAbsent(s.Nodes.Get)
-	k.grant(ctx, s)
-	r := newRound(s, k.disks, time.Now())
-	r.results = k.results
-	r.guardian.promises = k.grantor
-	r.guardian.newKey = func() []byte { return []byte(rand.Text()) }
-	if tx := r.decide(); !tx.Empty() {
-		if _, err := k.Store.Propose(ctx, tx); err != nil && !errors.Is(err, store.ErrSequence) {
+	ctl.forgetAbsent(s.Nodes.Get)
+	ctl.serveLeases(ctx, s)
+	p := newPass(s, ctl.disks, time.Now())
+	p.results = ctl.results
+	p.failovers.renewals = ctl.grantor
+	p.failovers.newKey = func() []byte { return []byte(rand.Text()) }
+	if tx := p.decide(); !tx.Empty() {
+		if _, err := ctl.Store.Propose(ctx, tx); err != nil && !errors.Is(err, store.ErrSequence) {
 			return next, fmt.Errorf("change volumes: %w", err)
 		}
-		return r.now, nil
+		return p.now, nil
 	}
-	for _, node := range r.surveysDue() {
-		k.survey(ctx, node)
+	for _, node := range p.pollsDue() {
+		ctl.pollInventory(ctx, node)
 	}
-	k.work(ctx, r)
-	k.runErrands(ctx, &r.guardian)
-	return r.next, nil
+	ctl.runSteps(ctx, p)
+	ctl.runBgRequests(ctx, &p.failovers)
+	return p.next, nil
 }
 
 // wait returns when there may be something to decide.
-func (k *keeper) wait(ctx context.Context, ch store.Changes, next time.Time) error {
+func (ctl *controller) wait(ctx context.Context, ch store.Changes, next time.Time) error {
 	due := loop.At(next)
 	for {
 		select {
@@ -111,19 +113,19 @@ func (k *keeper) wait(ctx context.Context, ch store.Changes, next time.Time) err
 			return ctx.Err()
 		case <-due:
 			return nil
-		case take := <-k.ended:
+		case take := <-ctl.ended:
 			return take()
 		case <-ch.Changed:
-			if ch = k.Store.Since(ch.Snapshot.Index); matters(ch) {
+			if ch = ctl.Store.Since(ch.Snapshot.Index); affectsVolumes(ch) {
 				return nil
 			}
 		}
 	}
 }
 
-// matters reports whether changes can affect a decision. Most changes are of tasks, which count
-// only if they have volumes, or while a volume waits for them to stop, or for a node with resources.
-func matters(ch store.Changes) bool {
+// affectsVolumes reports whether changes in the store can affect a decision. Most changes are to tasks. Those matter
+// only if the task has volumes, or while a volume waits for tasks to stop or start, or for a node with free resources.
+func affectsVolumes(ch store.Changes) bool {
 	if ch.All || slices.ContainsFunc(ch.Keys, func(k store.Key) bool { return k.Kind != object.KindTask }) {
 		return true
 	}
@@ -139,11 +141,11 @@ func matters(ch store.Changes) bool {
 	})
 }
 
-// spawn runs f in a goroutine, and what f returns in the loop's.
-func (k *keeper) spawn(ctx context.Context, f func() func() error) {
-	k.wg.Go(func() {
+// spawn runs f in a new goroutine, and then runs the function that f returns in the loop's goroutine.
+func (ctl *controller) spawn(ctx context.Context, f func() func() error) {
+	ctl.wg.Go(func() {
 		select {
-		case k.ended <- f():
+		case ctl.ended <- f():
 		case <-ctx.Done():
 		}
 	})
@@ -151,22 +153,22 @@ func (k *keeper) spawn(ctx context.Context, f func() func() error) {
 
 // apply writes the effect of a step into its record. It drops the effect if the record has another epoch or
 // move by now.
-func (k *keeper) apply(ctx context.Context, s step, e effect) error {
+func (ctl *controller) apply(ctx context.Context, s step, e effect) error {
 	for {
-		snap := k.Store.Snapshot()
+		snap := ctl.Store.Snapshot()
 		old, ok := snap.Volumes.Get(s.ref.ID)
 		if !ok {
 			return nil
 		}
 		// A deletion has the epoch of its directory, which need not be the record's.
-		if s.action != drop && !current(old, s) {
+		if s.action != drop && !isCurrent(old, s) {
 			return nil
 		}
 		tx := effectOn(snap, old, e, time.Now())
 		if tx.Empty() {
 			return nil
 		}
-		if _, err := k.Store.Propose(ctx, tx); !errors.Is(err, store.ErrSequence) {
+		if _, err := ctl.Store.Propose(ctx, tx); !errors.Is(err, store.ErrSequence) {
 			return err
 		}
 		if err := loop.Wait(ctx, nil, time.Now()); err != nil {
@@ -175,13 +177,14 @@ func (k *keeper) apply(ctx context.Context, s step, e effect) error {
 	}
 }
 
-// effectOn returns the transaction for an effect. One that ends a move ends it for all its volumes.
+// effectOn returns the transaction for an effect. If the effect abandons a move, the transaction abandons it for all
+// volumes of that move.
 func effectOn(s *store.Snapshot, old *object.Volume, e effect, now time.Time) *store.Tx {
 	tx := store.Begin(s)
 	v := object.Copy(old)
 	e(v, now)
 	object.Lower(v, s.Cluster().Level())
-	if same(old, v) {
+	if sameRecord(old, v) {
 		return tx
 	}
 	tx.Update(v)

@@ -9,7 +9,8 @@ import (
 	rules "skep/store/volumes"
 )
 
-// mover is the part of a round that begins, advances and takes back the moves of volumes to other homes.
+// mover is the part of a pass that starts, advances and undoes moves of volumes to other nodes. The package comment
+// shows the phases of a move. A restore from a backup is stored as a move, too, with Move.Restore set.
 type mover struct {
 	*evidence
 	*clock
@@ -22,9 +23,9 @@ func (mv *mover) advance(v *object.Volume) {
 	}
 	members := mv.members(v)
 	all := func(phase object.MovePhase) bool {
-		return !slices.ContainsFunc(members, func(m *object.Volume) bool { return m.Move.Phase != phase || !mv.surveyed(m) })
+		return !slices.ContainsFunc(members, func(m *object.Volume) bool { return m.Move.Phase != phase || !mv.polled(m) })
 	}
-	why, silently := mv.obstacle(v)
+	why, silently := mv.moveObstacle(v)
 	restoreWaits := v.Move.Restore != nil && v.Move.Phase == object.MoveStopping
 	switch {
 	case why != "" && silently:
@@ -34,11 +35,11 @@ func (mv *mover) advance(v *object.Volume) {
 	case all(object.MoveCopied):
 		mv.stopTasks(members)
 	case restoreWaits && !mv.inUse(v):
-		mv.replace(v) // a restore has no last round
+		mv.completeRestore(v) // a restore has no final sync
 	case all(object.MoveSent) && !slices.ContainsFunc(members, mv.blocked):
 		// The target has all data of all members. They change their home in this one transaction.
 		for _, m := range members {
-			mv.arrive(m)
+			mv.completeMove(m)
 		}
 	}
 }
@@ -54,14 +55,14 @@ func (mv *mover) giveUp(members []*object.Volume, why string) {
 	}
 }
 
-// stopTasks takes a move to the phase in which its tasks stop. That begins the downtime, so it first checks
-// everything that is known to fail the move.
+// stopTasks advances a move to the phase in which its tasks stop. The downtime starts there, so it first checks
+// everything that is known to make the move fail.
 func (mv *mover) stopTasks(members []*object.Volume) {
 	for _, m := range members {
-		// The last round may have written the record and not ended yet. Its target is unknown until it
-		// has, and the home is then asked again.
+		// The latest sync may have written the record, but not finished yet. Wait until the target and the home have both
+		// sent an inventory after it.
 		for _, node := range []string{m.Move.To, m.Home} {
-			answers := mv.serves(node) && !mv.disks.surveys[node].failed
+			answers := mv.serves(node) && !mv.disks.inventories[node].failed
 			if answers && !mv.disks.known(place{m.ID, node}) {
 				return
 			}
@@ -72,9 +73,9 @@ func (mv *mover) stopTasks(members []*object.Volume) {
 			return // nothing could be sent to or from a node that is away
 		}
 	}
-	if why := mv.visited(members); why != "" {
+	if why := mv.usedByContainer(members); why != "" {
 		if members[0].Move.Drain {
-			why = "" // the drain names the container, and begins again as soon as that has stopped
+			why = "" // the drain names the container, and starts again as soon as that has stopped
 		}
 		mv.giveUp(members, why)
 		return
@@ -91,13 +92,13 @@ func (mv *mover) stopTasks(members []*object.Volume) {
 }
 
 func (mv *mover) blocked(v *object.Volume) bool {
-	why, _ := mv.obstacle(v)
+	why, _ := mv.moveObstacle(v)
 	return why != ""
 }
 
-// obstacle returns why a move cannot go on. It is silent if the drain that began the move has
-// ended, or may begin another one at once.
-func (mv *mover) obstacle(v *object.Volume) (why string, silently bool) {
+// moveObstacle returns why a move cannot continue, or "". silently is set if the reason should not be recorded as a
+// failure: a drain started the move, and has either ended or may start another move at once.
+func (mv *mover) moveObstacle(v *object.Volume) (why string, silently bool) {
 	m := v.Move
 	c := rules.CopyOn(v, m.To)
 	sending := m.Restore == nil && m.Phase != object.MoveSent
@@ -114,12 +115,12 @@ func (mv *mover) obstacle(v *object.Volume) (why string, silently bool) {
 		return v.Error, false
 	case m.Phase == object.MoveSent && !arrived:
 		return mv.name(m.To) + " has lost the data that was copied to it", false
-	case rules.Halted(v) && mv.longAway(m.To):
+	case rules.Halted(v) && mv.disconnectedTooLong(m.To):
 		return mv.name(m.To) + " is not connected", false // the tasks are stopped, and must not wait for it
 	case rules.Halted(v):
-		return "", false // going on is the quickest way to running tasks
+		return "", false // the tasks are stopped, and finishing the move is the quickest way to restart them
 	case shutdown != nil && (sending || shutdown.Moves(mv.usage, v)):
-		return mv.name(v.Home) + " is shutting down", m.Drain // its last round and its hand-over come first
+		return mv.name(v.Home) + " is shutting down", m.Drain // the final sync and the handover of the shutdown come first
 	case m.Back != "":
 		return "", false
 	case m.Drain && !mv.drained(v.Home):
@@ -129,11 +130,11 @@ func (mv *mover) obstacle(v *object.Volume) (why string, silently bool) {
 	case m.Restore != nil:
 		return "", false
 	}
-	return mv.strands(v), m.Drain
+	return mv.whyUnschedulable(v), m.Drain
 }
 
-// strands returns why the tasks of a move could not run after it as they do now, or nothing.
-func (mv *mover) strands(v *object.Volume) string {
+// whyUnschedulable returns why the tasks of a move could not run on the target as they do now, or "".
+func (mv *mover) whyUnschedulable(v *object.Volume) string {
 	members := mv.members(v)
 	if why := mv.blocksMove(members); why != "" && !v.Move.Force {
 		return why
@@ -141,21 +142,23 @@ func (mv *mover) strands(v *object.Volume) string {
 	if n, ok := mv.snap.Nodes.Get(v.Move.To); ok && n.Spec.Availability != swarm.NodeAvailabilityActive {
 		return mv.name(n.ID) + " does not accept tasks"
 	}
-	// A user may have only just copied a path to the node, so the move asks for paths and images itself (prepare).
-	if why := mv.unschedulable(members, v.Move.To, mv.arrivals(members, v.Move.To)); why != "" {
+	// A user may have only just copied a path to the node, so the move asks for paths and images itself (prepareNode).
+	if why := mv.whySchedulerRefuses(members, v.Move.To, mv.competingTasks(members, v.Move.To)); why != "" {
 		return mv.name(v.Move.To) + " is not eligible because " + why
 	}
 	return ""
 }
 
-// longAway reports whether a node has had no session for longer than a restart or an election takes.
-func (mv *mover) longAway(node string) bool { return !mv.up(node) && mv.heard(node, mv.clock) }
+// disconnectedTooLong reports whether a node has had no session for longer than a restart or an election takes.
+func (mv *mover) disconnectedTooLong(node string) bool {
+	return !mv.up(node) && mv.doneWaitingFor(node, mv.clock)
+}
 
-// arrive makes the target of a move the home. The old home has the same data, and becomes a copy.
-func (mv *mover) arrive(v *object.Volume) {
+// completeMove makes the target of a move the home. The old home has the same data, and becomes a copy.
+func (mv *mover) completeMove(v *object.Volume) {
 	move := v.Move
 	old := object.VolumeCopy{
-		Node: v.Home, Epoch: v.Epoch, Taken: rules.CopyOn(v, move.To).Taken, Tried: mv.now.UnixNano(), Until: mv.now.Add(spare).UnixNano(),
+		Node: v.Home, Epoch: v.Epoch, Taken: rules.CopyOn(v, move.To).Taken, Tried: mv.now.UnixNano(), Until: mv.now.Add(spareCopyLife).UnixNano(),
 	}
 	rules.Rehome(v, move.To, object.OriginCopy)
 	v.Copies = append(v.Copies, old)
@@ -171,9 +174,9 @@ func (mv *mover) arrive(v *object.Volume) {
 	}
 }
 
-// replace makes an unpacked backup the data of a volume. The old home's data is set aside, and so are
-// the copies: the backup descends from none of them, and they may be all that is left of some files.
-func (mv *mover) replace(v *object.Volume) {
+// completeRestore makes an unpacked backup the data of a volume. The old home's data is set aside, and so are the
+// copies: the backup descends from none of them, and they may be all that is left of some files.
+func (mv *mover) completeRestore(v *object.Volume) {
 	rules.Overtaken(v, 0)
 	rules.Rehome(v, v.Move.To, object.OriginBackup)
 	rules.Choose(mv.snap, v)

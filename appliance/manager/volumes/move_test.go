@@ -40,7 +40,7 @@ func service(change func(*swarm.ServiceSpec), tasks ...swarm.TaskState) func(*te
 	}
 }
 
-func TestRound_AMoveEndsWithARunningTask(t *testing.T) {
+func TestPass_AMoveEndsWithARunningTask(t *testing.T) {
 	const running, rejected = swarm.TaskStateRunning, swarm.TaskStateRejected
 	home, drained := held{"a": homeAt("r:9")}, states{"a": "drain", "c": "down"}
 	visited := held{"a": with(homeAt("r:9"), func(h *volumerpc.Held) { h.Visitor = "abc" })}

@@ -13,27 +13,27 @@ import (
 )
 
 // A failover moves a group of volumes, those that a task mounts together, from their lost home node to a standby node
-// that has copies of them. This file says whether a group could fail over, and to which node. The same reasons warn
-// the user while the home is up, and hold the failover back once it is lost.
+// that has copies of them. This file says whether a group could fail over, and to which node. The same reasons warn the
+// user while the home is up, and block the failover once it is lost.
 //
-// There are three checks: whether the group may fail over at all (cannotFailOver), whether a standby could run its
-// tasks (cannotTakeOver, longBehind), and whether the lease that stops the old home's tasks is in force
-// (unready; see leases.go). Each returns its reason as text for the user, or "" if there is no obstacle.
+// There are three checks: whether the group may fail over at all (whyCannotFailOver), whether a standby could run its
+// tasks (whyCannotTakeOver, whyTooFarBehind), and whether the lease that stops the old home's tasks is in force
+// (whyLeaseNotReady; see leases.go). Each returns its reason as text for the user, or "" if there is no obstacle.
 
-// leastManagers is the size of the smallest swarm that keeps its quorum without any one node.
-const leastManagers = 3
+// minManagers is the size of the smallest swarm that keeps its quorum without any one node.
+const minManagers = 3
 
-// housed returns the volumes of v's group that have a home, in the same order for each of them.
-func (g *guardian) housed(v *object.Volume) []*object.Volume {
-	group := slices.DeleteFunc(g.group(v), func(m *object.Volume) bool { return m.Home == "" })
+// groupWithHomes returns the volumes of v's group that have a home, in the same order for each of them.
+func (fp *failoverPlanner) groupWithHomes(v *object.Volume) []*object.Volume {
+	group := slices.DeleteFunc(fp.group(v), func(m *object.Volume) bool { return m.Home == "" })
 	slices.SortFunc(group, func(a, b *object.Volume) int { return cmp.Compare(a.ID, b.ID) })
 	return group
 }
 
-// successor returns the standby that may take a group over, or why there is none. It prefers the standby of the
+// chooseSuccessor returns the standby that may take over a group, or why there is none. It prefers the standby of the
 // present lease, because a change of standby ends the lease.
-func (g *guardian) successor(group []*object.Volume) (node, why string) {
-	if why = g.cannotFailOver(group); why != "" {
+func (fp *failoverPlanner) chooseSuccessor(group []*object.Volume) (node, why string) {
+	if why = fp.whyCannotFailOver(group); why != "" {
 		return "", why
 	}
 	var nodes []string
@@ -49,143 +49,148 @@ func (g *guardian) successor(group []*object.Volume) (node, why string) {
 		}
 	}
 	for i, candidate := range nodes {
-		reason := cmp.Or(g.cannotTakeOver(group, candidate), g.longBehind(group, candidate))
+		reason := cmp.Or(fp.whyCannotTakeOver(group, candidate), fp.whyTooFarBehind(group, candidate))
 		// A new leader has not asked for the images yet, and that is no reason to end a lease.
 		if isNew := i >= leased; isNew {
-			reason = cmp.Or(reason, g.pendingImage(group, candidate), g.pendingPath(group, candidate))
+			reason = cmp.Or(reason, fp.pendingImage(group, candidate), fp.pendingPath(group, candidate))
 		}
 		if reason == "" {
 			return candidate, ""
 		}
 		why = cmp.Or(why, reason)
 	}
-	if why == "" && g.mountsRuleOut(group) { // a deploy's constraints keep copies off the nodes that lack a path
-		others := g.possibleHomes(group[0])
+	if why == "" && fp.mountsRuleOut(group) { // a deploy's constraints keep copies off the nodes where a path is missing
+		others := fp.possibleHomes(group[0])
 		// A node that has got the paths since is the closest to being a standby.
-		other := others[max(slices.IndexFunc(others, func(node string) bool { return g.missingPath(group, node) == "" }), 0)]
-		why = g.name(other) + " is not eligible because " + g.missingMount(group, other)
+		other := others[0]
+		if i := slices.IndexFunc(others, func(node string) bool { return fp.missingPath(group, node) == "" }); i >= 0 {
+			other = others[i]
+		}
+		why = fp.name(other) + " is not eligible because " + fp.missingMount(group, other)
 	}
 	return "", cmp.Or(why, "no other node has a standby copy")
 }
 
-// cannotFailOver returns why a group cannot fail over to any node, or "".
-func (g *guardian) cannotFailOver(group []*object.Volume) string {
-	home, member := g.snap.Nodes.Get(group[0].Home)
+// whyCannotFailOver returns why a group cannot fail over to any node, or "".
+func (fp *failoverPlanner) whyCannotFailOver(group []*object.Volume) string {
+	home, member := fp.snap.Nodes.Get(group[0].Home)
 	if !member {
 		return "its home node has left the swarm"
 	}
-	if why := g.lacksQuorum(home.ID, ""); why != "" {
+	if why := fp.whyNoQuorum(home.ID, ""); why != "" {
 		return why
 	}
-	if !g.supportsFailover(home.ID) {
-		return g.name(home.ID) + " runs an older version of Skep"
+	if !fp.supportsFailover(home.ID) {
+		return fp.name(home.ID) + " runs an older version of Skep"
 	}
 	for _, v := range group {
-		// A move may copy for hours while the tasks run, and ends if their home is lost. A restore elsewhere goes on.
+		// A move may copy for hours while the tasks run, and is abandoned if their home is lost, so it is no obstacle until
+		// it stops the tasks. A restore on another node continues without the home, and takes precedence over a failover.
 		haltedByMove := v.Move != nil && rules.Halted(v)
 		restoresElsewhere := v.Move != nil && v.Move.Restore != nil && v.Move.To != home.ID
-		overtaken := haltedByMove || restoresElsewhere && g.cannotServe(group)
+		overtaken := haltedByMove || (restoresElsewhere && fp.cannotServe(group))
 		disputed := v.Rival != "" || v.Doubt != ""
 		isSettled := v.Origin == "" && v.Home == home.ID
 		switch {
 		case overtaken || !isSettled:
 			return "volume " + v.Name + " is changing its home node"
-		case g.usage.Uncopied(v):
+		case fp.usage.Uncopied(v):
 			return "volume " + v.Name + ", which the same tasks mount, has the option 'copies: 1'"
 		case v.Removing || disputed:
 			return "volume " + v.Name + " has a problem that a user must resolve first"
 		}
 	}
-	return g.leftBehind(group)
+	return fp.localDataLeftBehind(group)
 }
 
-// lacksQuorum returns why the managers would have no quorum after losing the node lost, or "". If assumedUp
+// whyNoQuorum returns why the managers would have no quorum after losing the node lost, or "". If assumedUp
 // is a manager, its vote counts whatever its state.
-func (g *guardian) lacksQuorum(lost, assumedUp string) string {
+func (fp *failoverPlanner) whyNoQuorum(lost, assumedUp string) string {
 	var all, left int
-	for n := range g.snap.Nodes.All() {
+	for n := range fp.snap.Nodes.All() {
 		if n.ManagerStatus == nil {
 			continue
 		}
 		all++
 		// A manager that is stopped or locked is not down while its containers run, but it has no vote.
 		silent := object.NodeReasonOf(n.Status) == object.NodeAway || n.ManagerStatus.Reachability == swarm.ReachabilityUnreachable
-		votes := !g.gone(n.ID) && !silent
+		votes := !fp.gone(n.ID) && !silent
 		wouldVote := votes || n.ID == assumedUp
 		if n.ID != lost && wouldVote {
 			left++
 		}
 	}
 	switch {
-	case all < leastManagers:
+	case all < minManagers:
 		return "the swarm has fewer than three managers"
 	case 2*left <= all:
-		return "too many managers are down to keep a quorum without " + g.name(lost)
+		return "too many managers are down to keep a quorum without " + fp.name(lost)
 	}
 	return ""
 }
 
-// cannotTakeOver returns why a node could not run the tasks of a group on its copies, or nothing.
-func (g *guardian) cannotTakeOver(group []*object.Volume, node string) string {
-	n, member := g.snap.Nodes.Get(node)
-	name := g.name(node)
+// whyCannotTakeOver returns why a node could not run the tasks of a group on its copies, or "".
+func (fp *failoverPlanner) whyCannotTakeOver(group []*object.Volume, node string) string {
+	n, member := fp.snap.Nodes.Get(node)
+	name := fp.name(node)
 	switch {
-	case !member || !g.up(node):
+	case !member || !fp.up(node):
 		return "its standby " + name + " is not up"
 	case n.Spec.Availability != swarm.NodeAvailabilityActive:
 		return "its standby " + name + " does not accept tasks"
-	case !g.supportsFailover(node):
+	case !fp.supportsFailover(node):
 		return "its standby " + name + " runs an older version of Skep"
 	}
 	for _, v := range group {
 		c := rules.CopyOn(v, node)
-		wholeStandby := c != nil && c.Standby() && c.Taken != 0
+		completeStandby := c != nil && c.Standby() && c.Taken != 0
 		// A copy of an earlier epoch is from before the last failover, or move.
-		if !wholeStandby || c.Epoch != v.Epoch {
+		if !completeStandby || c.Epoch != v.Epoch {
 			return fmt.Sprintf("%s has no complete copy of volume %s yet", name, v.Name)
 		}
 	}
-	if why := g.cannotStart(group, node, g.tasksAhead(group, node)); why != "" {
+	if why := fp.whyCannotStart(group, node, fp.tasksAhead(group, node)); why != "" {
 		return name + " is not eligible because " + why
 	}
 	// If losing the standby also cost the quorum, nothing would renew the home's lease, and its tasks would stop.
-	if home := group[0].Home; g.up(home) {
-		return g.lacksQuorum(node, home)
+	if home := group[0].Home; fp.up(home) {
+		return fp.whyNoQuorum(node, home)
 	}
 	return ""
 }
 
 // tasksAhead returns the tasks of other groups that would get a node's resources first: those that are on
 // their way there, and those that would fail over from the same home.
-func (g *guardian) tasksAhead(group []*object.Volume, node string) []*object.Task {
+func (fp *failoverPlanner) tasksAhead(group []*object.Volume, node string) []*object.Task {
 	first := group[0]
-	ahead := slices.DeleteFunc(slices.Clone(g.drafts), func(v *object.Volume) bool {
+	ahead := slices.DeleteFunc(slices.Clone(fp.drafts), func(v *object.Volume) bool {
 		earlierOnHome := v.Home == first.Home && v.ID < first.ID
 		sameStandby := v.Lease != nil && v.Lease.Standby == node
 		alongside := earlierOnHome && sameStandby
-		return slices.Contains(group, v) || !alongside && !arrivesBefore(v, first, node)
+		comesFirst := alongside || arrivesBefore(v, first, node)
+		return slices.Contains(group, v) || !comesFirst
 	})
-	return g.wantedTasks(ahead)
+	return fp.wantedTasks(ahead)
 }
 
 // mountsRuleOut reports whether a mount of a group's tasks keeps them from starting on any other node.
-func (g *guardian) mountsRuleOut(group []*object.Volume) bool {
-	others := g.possibleHomes(group[0])
-	hasPaths := func(node string) bool { return g.missingMount(group, node) == "" }
-	return len(others) > 0 && (g.leftBehind(group) != "" || !slices.ContainsFunc(others, hasPaths))
+func (fp *failoverPlanner) mountsRuleOut(group []*object.Volume) bool {
+	others := fp.possibleHomes(group[0])
+	hasPaths := func(node string) bool { return fp.missingMount(group, node) == "" }
+	return len(others) > 0 && (fp.localDataLeftBehind(group) != "" || !slices.ContainsFunc(others, hasPaths))
 }
 
-// longBehind returns a reason if a node's copies are far older than max_loss allows, and otherwise "". No failover
+// whyTooFarBehind returns a reason if a node's copies are far older than max_loss allows, and otherwise "". No failover
 // could use them, so a lease would only risk stopping the tasks.
-func (g *guardian) longBehind(group []*object.Volume, node string) string {
-	const margin = 5 * time.Minute // for a slow round, and for a clock of the home that differs
-	limit := g.usage.Protection(group[0]).MaxLoss + margin
+func (fp *failoverPlanner) whyTooFarBehind(group []*object.Volume, node string) string {
+	const margin = 5 * time.Minute // for a slow sync, and for a clock of the home that differs
+	limit := fp.usage.Protection(group[0]).MaxLoss + margin
 	for _, v := range group {
 		c := rules.CopyOn(v, node)
-		homeServes := g.up(v.Home) && !g.cannotServe(group)
-		overLimit := c != nil && g.now.Sub(time.Unix(0, c.Taken)) > limit
+		homeServes := fp.up(v.Home) && !fp.cannotServe(group)
+		overLimit := c != nil && fp.now.Sub(time.Unix(0, c.Taken)) > limit
 		if homeServes && overLimit {
-			return tooOld(v, g.name(node))
+			return tooOld(v, fp.name(node))
 		}
 	}
 	return ""
@@ -195,43 +200,45 @@ func tooOld(v *object.Volume, node string) string {
 	return fmt.Sprintf("the copy of volume %s on %s is older than max_loss allows", v.Name, node)
 }
 
-func (g *guardian) supportsFailover(node string) bool {
-	n, ok := g.snap.Nodes.Get(node)
+func (fp *failoverPlanner) supportsFailover(node string) bool {
+	n, ok := fp.snap.Nodes.Get(node)
 	return ok && object.FormatOf(&n.Description) >= rules.FailoverFormat
 }
 
-// unready returns why a group whose standby could take it over would not fail over now, or nothing.
-func (g *guardian) unready(group []*object.Volume) string {
+// whyLeaseNotReady returns why a group would not fail over now although its standby could run the tasks, or "".
+func (fp *failoverPlanner) whyLeaseNotReady(group []*object.Volume) string {
 	for _, v := range group {
 		if v.Lease == nil || v.Lease.Standby != group[0].Lease.Standby {
 			return "its failover lease is not active yet"
 		}
-		home, name := g.name(v.Home), g.name(v.Lease.Standby)
-		state, answered := g.leaseOn(v, v.Lease.Standby)
-		refusal := g.results[errandKey{setLease, v.Home, v.ID}].err
+		home := fp.name(v.Home)
+		name := fp.name(v.Lease.Standby)
+		state, answered := fp.leaseOn(v, v.Lease.Standby)
+		refusal := fp.results[bgKey{setLease, v.Home, v.ID}].err
+		outOfStep := takenOn(v, v.Lease.Standby) != takenOn(group[0], v.Lease.Standby)
 		switch {
 		case !v.Lease.Held && refusal != "":
 			return home + " cannot hold a failover lease: " + refusal
 		case !v.Lease.Held:
 			return "its failover lease is not active yet"
-		case v.Lease.Behind && g.losesNothing(v):
+		case v.Lease.Behind && fp.mustBeLossless(v):
 			return fmt.Sprintf("%s was shut down or is in maintenance, or Skep was stopped there, and the copy of volume %s on %s is missing the last writes", home, v.Name, name)
 		case v.Lease.Behind:
 			return tooOld(v, name)
-		case v.Error != "" && !g.cannotServe(group):
-			// The lease is kept, because the home's keeper may be about to report a failed disk.
+		case v.Error != "" && !fp.cannotServe(group):
+			// The lease is kept, because the home's keeper process may be about to report a failed disk.
 			return "volume " + v.Name + " has a problem that a user must resolve first"
-		case g.up(v.Home) && !g.cannotServe(group) && takenOn(v, v.Lease.Standby) != takenOn(group[0], v.Lease.Standby):
-			// Once the home is lost, the standby's earlier states may still have a common instant, and are tried.
+		case fp.up(v.Home) && !fp.cannotServe(group) && outOfStep:
+			// Once the home is lost, the standby's earlier states may still have a common point in time, and are tried.
 			return fmt.Sprintf("the copies of the volumes %s and %s on %s are not yet from the same point in time", group[0].Name, v.Name, name)
 		case answered && state.Hearing.Heard == 0:
 			// The age of the copy is then unknown. Before it restarted, the standby may have renewed the lease for
 			// hours while there was no leader to make copies.
-			unheard := fmt.Sprintf("%s has not heard from %s since it started or became the standby", name, home)
-			if g.up(v.Home) && !g.snap.WireGuard() { // otherwise no closed port is the cause
-				unheard += ": the gossip UDP port must be open between them"
+			why := fmt.Sprintf("%s has not heard from %s since it started or became the standby", name, home)
+			if fp.up(v.Home) && !fp.snap.WireGuard() { // otherwise no closed port is the cause
+				why += ": the gossip UDP port must be open between them"
 			}
-			return unheard
+			return why
 		}
 	}
 	return ""

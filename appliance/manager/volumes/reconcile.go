@@ -11,27 +11,29 @@ import (
 	rules "skep/store/volumes"
 )
 
-// A record can be wrong about where a volume's data is: the swarm may have been restored from a backup,
-// or a machine may have got an older disk. This file corrects the record by the nodes' inventories.
+// A record can be wrong about where a volume's data is: the swarm may have been restored from a backup, or a machine
+// may have got an older disk. This file corrects the record from the nodes' inventories.
 //
-// Three things in a record matter here. The epoch grows with each new home. Origin is set while a new
-// home has not yet confirmed its epoch. A lineage, on the disks, is the history of a directory's writes;
-// it is empty if an earlier version of Skep wrote the directory, and then only epochs can be compared.
+// Three things in a record matter here. The epoch grows with each new home. Origin is set while a new home has not yet
+// confirmed its epoch. A lineage, on the disks, is the history of a directory's writes; it is empty if an older version
+// of Skep wrote the directory, and then only epochs can be compared.
 
-// spare is how long a copy that is no standby is kept.
-const spare = 24 * time.Hour
+// spareCopyLife is how long a spare copy is kept. That is a copy on a node which is not a standby, such as the data
+// that a move leaves on the old home.
+const spareCopyLife = 24 * time.Hour
 
-// reconciler is the part of a round that corrects the records by what is on the disks, and raises doubts about homes.
+// reconciler is the part of a pass that corrects the records from what is on the disks, and blocks homes whose data is
+// in doubt.
 type reconciler struct {
 	*evidence
 	*clock
 	// unrecorded are the directories of volumes that the swarm has no record of.
 	unrecorded []dir
-	// recheck is [round.recheck].
+	// recheck is [pass.recheck].
 	recheck map[string]bool
 }
 
-// reconcile corrects a record by what the disks have.
+// reconcile corrects a record from what is on the disks.
 func (r *reconciler) reconcile(v *object.Volume) {
 	r.findHome(v)
 	r.listCopies(v)
@@ -44,10 +46,10 @@ func (r *reconciler) reconcile(v *object.Volume) {
 	}
 	switch failure := rules.OnFailedDisk(r.snap, v.Home, v.Name); {
 	case failure != "":
-		// The tasks that run go on. A doubt that holds the volume back already is kept, because the
-		// evidence for it may be out of reach when the disk works again.
+		// Running tasks continue. If a doubt already blocks the volume, it is kept, because the evidence for it may be
+		// unavailable when the disk works again.
 		if v.Doubt == "" || v.Error == "" {
-			holdBack(v, "", failure)
+			blockTasks(v, "", failure)
 		}
 	case rules.Unused(v):
 		r.checkUnused(v)
@@ -56,8 +58,8 @@ func (r *reconciler) reconcile(v *object.Volume) {
 	}
 }
 
-// findHome lets the disks say which node is the home. The record may be older than they are, after
-// the swarm was restored, or may name a node that has since joined again under another ID.
+// findHome works out from the disks which node is the home. The record may be older than they are, after the swarm was
+// restored, or may name a node that has since joined again under another ID.
 func (r *reconciler) findHome(v *object.Volume) {
 	_, member := r.snap.Nodes.Get(v.Rival)
 	bothSeen := r.disks.known(place{v.ID, v.Rival}) && r.disks.known(place{v.ID, v.Home})
@@ -67,16 +69,16 @@ func (r *reconciler) findHome(v *object.Volume) {
 	}
 	homeIsChanging := v.Origin != ""
 	if homeIsChanging && rules.Chosen(r.snap, v) {
-		return // a user has chosen, with the disks in view, and that is being carried out
+		return // a user has chosen, knowing what is on the disks, and that is being carried out
 	}
 	for _, d := range r.claims(v) {
 		switch {
 		case d.Epoch < v.Epoch:
 			// It is a former home, or one that a better claim has just overtaken.
 		case d.node == v.Home && d.Epoch > v.Epoch:
-			settle(v, &d) // the record is from before the home's last epoch
+			adoptAsHome(v, &d) // the record is from before the home's last epoch
 		case d.node != v.Home:
-			r.weigh(v, &d, d.node == rival)
+			r.resolveClaim(v, &d, d.node == rival)
 		}
 	}
 }
@@ -88,52 +90,53 @@ func (r *reconciler) claims(v *object.Volume) []dir {
 	return claims
 }
 
-// weigh decides between the record's home and another node's claim of at least the same epoch.
-// disputed is set if that node has been found a rival before.
+// resolveClaim decides between the record's home and d, a directory on another node that claims to be the home with at
+// least the same epoch. If it cannot decide, it records that node as the rival, which stops the tasks until a user
+// chooses. disputed is set if the node was the rival already.
 //
-// The cases go from the strongest evidence to the weakest: what the two disks prove, what a user has
-// chosen, and what the epochs suggest. If the home's disk is in view and none of that decides, a
-// user must. The last two cases are for a home whose disk is not.
-func (r *reconciler) weigh(v *object.Volume, d *dir, disputed bool) {
-	// home is nil if its node has not answered, or has no directory that is the home of this epoch.
+// The cases go from the strongest evidence to the weakest: what the two disks prove, what a user has chosen, and what
+// the epochs suggest. If the home's inventory is available and none of that decides, a user must. The last two cases
+// are for a home without an inventory.
+func (r *reconciler) resolveClaim(v *object.Volume, d *dir, disputed bool) {
+	// home is nil if its node has not responded, or has no directory that is the home of this epoch.
 	home := r.openHome(v)
 	later := d.Epoch > v.Epoch
 	newerHome := later && d.Role == volumerpc.Home
-	claimAddsNothing := home != nil && r.standingOf(v, home, d) != ahead
+	claimAddsNothing := home != nil && r.compareWithHome(v, home, d) != ahead
 	// A user's choice counts only until the swarm is restored, because the record may then be older than the disks.
 	homeMayBeChosen := home == nil && later && rules.Chosen(r.snap, v)
 	mayTakeOver := newerHome && !disputed
 	switch {
 	case v.Home == "":
 		// The record is from before the volume's first use.
-		settle(v, d)
+		adoptAsHome(v, d)
 	case claimAddsNothing:
 		// The home has all of that data, or a user has preferred it.
 	case homeMayBeChosen:
 		// A user may have preferred the home, whose disk cannot say so now. It is asked again.
 	case mayTakeOver && supersedes(d, home):
-		// It became the home after the record was saved. But a dispute that a user has been told of
-		// is the user's to end.
-		settle(v, d)
+		// It became the home after the record was saved. This does not apply to a conflict that has been reported already:
+		// only a user resolves that.
+		adoptAsHome(v, d)
 	case home != nil:
-		// Both may have writes that the other lacks. Neither is touched until a user has chosen.
+		// Both may have writes that the other does not have. Neither is touched until a user has chosen.
 		v.Rival = cmp.Or(v.Rival, d.node)
 		v.Move = nil
 	case v.Rival != "":
 		// One of the two is away, and that decides nothing. Only the removal of the record's home ends
 		// the dispute in favour of this node.
 		if _, member := r.snap.Nodes.Get(v.Home); !member {
-			settle(v, d)
+			adoptAsHome(v, d)
 		}
 	case r.gone(v.Home) || r.disks.known(place{v.ID, v.Home}):
 		// An epoch has one home, so this is its disk, in a node with another ID. The epoch stays: if
 		// it is only an image of that disk, the original is a rival when it returns.
-		settle(v, d)
+		adoptAsHome(v, d)
 	}
 }
 
-// supersedes reports whether a home of a later epoch may replace the record's without a question.
-// home may be nil. It may not if tasks were let onto the record's home while the other node was down.
+// supersedes reports whether a home of a later epoch may replace the record's without asking a user. home may be nil.
+// It may not if tasks were let onto the record's home while the other node was down.
 func supersedes(later, home *dir) bool {
 	lacksLineage := home == nil || home.Lineage == "" || later.Lineage == ""
 	if lacksLineage {
@@ -142,13 +145,13 @@ func supersedes(later, home *dir) bool {
 	// No task can write to a home that is closed, or that the leader has not confirmed since its node started.
 	takesNoWrites := home.Unconfirmed || home.Role == volumerpc.Closed
 	untouched := takesNoWrites && descent.Covers(later.Lineage, home.Lineage)
-	// A user has chosen the later home's data since the two parted.
+	// A user has chosen the later home's data since the two diverged.
 	preferred := descent.Choice(later.Lineage, home.Lineage) != 0
 	return untouched || preferred
 }
 
-// settle makes a record agree with a directory that is the home.
-func settle(v *object.Volume, d *dir) {
+// adoptAsHome changes a record so that the directory d is its home.
+func adoptAsHome(v *object.Volume, d *dir) {
 	v.Home = d.node
 	v.Epoch = d.Epoch
 	v.Origin = ""
@@ -159,14 +162,15 @@ func settle(v *object.Volume, d *dir) {
 	v.Move = nil
 }
 
-// checkCopies corrects the entries of copies, and removes those that are of no more use.
+// checkCopies corrects the entries of copies, and removes those that are no longer needed.
 func (r *reconciler) checkCopies(v *object.Volume) {
 	var kept []object.VolumeCopy
 	for _, c := range v.Copies {
 		if _, exists := r.snap.Nodes.Get(c.Node); !exists {
 			continue
 		}
-		// The entry of a node that has not answered stays as it is: it may be the last witness of newer data.
+		// The entry of a node that has not responded stays as it is: it may be the only remaining sign that newer data
+		// exists.
 		if !r.disks.known(place{v.ID, c.Node}) || r.checkCopy(v, &c) {
 			kept = append(kept, c)
 		}
@@ -174,7 +178,7 @@ func (r *reconciler) checkCopies(v *object.Volume) {
 	v.Copies = kept
 }
 
-// checkCopy corrects an entry by the disk of its node, and reports whether it stays.
+// checkCopy corrects an entry from the inventory of its node, and reports whether it stays.
 func (r *reconciler) checkCopy(v *object.Volume, c *object.VolumeCopy) bool {
 	d := r.dirOn(v, c.Node)
 	switch {
@@ -188,7 +192,7 @@ func (r *reconciler) checkCopy(v *object.Volume, c *object.VolumeCopy) bool {
 	case d != nil && formerHome(c, d):
 		return true
 	case c.Taken != 0:
-		// The entry describes a whole copy, taken at that instant, and the node no longer has it.
+		// The entry describes a complete copy, and the node no longer has it.
 		c.Epoch = 0
 		c.Taken = 0
 		c.Tried = 0
@@ -198,10 +202,10 @@ func (r *reconciler) checkCopy(v *object.Volume, c *object.VolumeCopy) bool {
 	return c.Standby() && c.Node != v.Home
 }
 
-// givenUp reports whether a copy has writes that a user has chosen to go on without.
+// givenUp reports whether a copy has writes that a user has chosen to give up.
 func (r *reconciler) givenUp(v *object.Volume, c *object.VolumeCopy, d *dir) bool {
 	if d.Lineage == "" {
-		// A round may have ended without being recorded, just before its source was lost.
+		// A sync may have finished without being recorded, just before its source was lost.
 		unrecorded := d.Taken > c.Taken && d.Epoch != v.Epoch
 		if unrecorded && rules.Chosen(r.snap, v) {
 			return true
@@ -209,7 +213,7 @@ func (r *reconciler) givenUp(v *object.Volume, c *object.VolumeCopy, d *dir) boo
 	}
 	home := r.openHome(v)
 	canCompare := home != nil && d.Whole()
-	return canCompare && r.standingOf(v, home, d) == abandoned
+	return canCompare && r.compareWithHome(v, home, d) == abandoned
 }
 
 // formerHome reports whether a directory is the home that a move has left with all of its data.
@@ -220,7 +224,7 @@ func formerHome(c *object.VolumeCopy, d *dir) bool {
 	return d.Role == volumerpc.Closed && d.Epoch == c.Epoch
 }
 
-// listCopies adds entries for whole copies that the record lacks, so that they can be promoted.
+// listCopies adds entries for complete copies that are missing from the record, so that they can be promoted.
 func (r *reconciler) listCopies(v *object.Volume) {
 	for _, d := range r.dirs[v.ID] {
 		unlisted := d.Role == volumerpc.Copy && d.Whole() && rules.CopyOn(v, d.node) == nil
@@ -233,6 +237,6 @@ func (r *reconciler) listCopies(v *object.Volume) {
 		ofOtherEpoch := d.Epoch < v.Epoch || passedOver
 		// Such a copy is marked as ahead, so it is set aside and never overwritten.
 		unknownPast := d.Lineage == "" && d.node != v.Home && ofOtherEpoch
-		v.Copies = append(v.Copies, object.VolumeCopy{Node: d.node, Epoch: d.Epoch, Taken: d.Taken, Until: r.now.Add(spare).UnixNano(), Ahead: unknownPast})
+		v.Copies = append(v.Copies, object.VolumeCopy{Node: d.node, Epoch: d.Epoch, Taken: d.Taken, Until: r.now.Add(spareCopyLife).UnixNano(), Ahead: unknownPast})
 	}
 }

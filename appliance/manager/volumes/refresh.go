@@ -15,10 +15,11 @@ import (
 	rules "skep/store/volumes"
 )
 
-// A standby copy is a copy of a volume on a node other than its home, which the leader refreshes at intervals. One
-// transfer of one volume is a round ([volumerpc.Round]). A database may spread over several volumes, a group, so
-// their copies must show the same instant. One step of the loop therefore refreshes a batch of volumes on one
-// standby: the first round has the home freeze the tasks and take all snapshots, and the other rounds send theirs.
+// A standby copy is a copy of a volume on another node, which the leader refreshes at intervals. One transfer of one
+// volume is a sync (the RPC type is [volumerpc.Round]). A database may spread over several volumes, a group, so their
+// copies must be from the same point in time. One step therefore refreshes a batch of volumes on one standby: for the
+// first sync, the home freezes the tasks and takes the snapshots of all volumes, and the other syncs send those
+// snapshots.
 //
 // The methods of copier decide which steps are due, and those of job carry a step out.
 
@@ -32,10 +33,11 @@ func (cp *copier) refreshSteps(v *object.Volume) (steps []step) {
 			continue
 		}
 		batch := cp.batch(v, c.Node)
-		last := cp.lastRoundDue(batch, c.Node)
-		// The end of a machine could interrupt any other round, and leave the copies of a group at two instants.
+		last := cp.finalSyncDue(batch, c.Node)
+		// During a shutdown only the final sync runs. The power-off could interrupt any other, and leave the copies of a
+		// group at different points in time.
 		routine := cp.shutdownOf(v.Home) == nil
-		leadsDueBatch := batch[0] == v && (last || routine && cp.batchDue(batch, c.Node))
+		leadsDueBatch := batch[0] == v && (last || (routine && cp.batchDue(batch, c.Node)))
 		if !leadsDueBatch {
 			continue
 		}
@@ -48,25 +50,26 @@ func (cp *copier) refreshSteps(v *object.Volume) (steps []step) {
 	return steps
 }
 
-// refreshable reports whether a round may go to a node's standby copy now.
+// refreshable reports whether a node's standby copy may be synced now.
 func (cp *copier) refreshable(v *object.Volume, node string) bool {
 	c := rules.CopyOn(v, node)
-	wantsRounds := c != nil && c.Standby() && !moveBarsRounds(v, node)
+	wantsSyncs := c != nil && c.Standby() && !moveBlocksSyncs(v, node)
 	bothReady := cp.up(node) && cp.confirmed(v)
-	if !wantsRounds || !bothReady {
+	if !wantsSyncs || !bothReady {
 		return false
 	}
-	// A restore that lacks room deletes the mirror, and a new one would take that room again.
+	// A restore that is short of disk space deletes the mirror (the home's local snapshot), and a sync would use that
+	// space again.
 	mirrorGaveWay := restoresOnHome(v) && !cp.openHome(v).Mirrored
-	return !mirrorGaveWay && cp.takesCopy(v, node)
+	return !mirrorGaveWay && cp.maySyncTo(v, node)
 }
 
 func restoresOnHome(v *object.Volume) bool {
 	return v.Move != nil && v.Move.Restore != nil && v.Move.To == v.Home
 }
 
-// moveBarsRounds reports whether a move has stopped the tasks, or sends rounds of its own to a node.
-func moveBarsRounds(v *object.Volume, node string) bool {
+// moveBlocksSyncs reports whether a move has stopped the tasks, or sends its own syncs to a node.
+func moveBlocksSyncs(v *object.Volume, node string) bool {
 	m := v.Move
 	if m == nil {
 		return false
@@ -83,7 +86,7 @@ func (cp *copier) batch(v *object.Volume, node string) []*object.Volume {
 	every := cp.usage.Protection(v).Every
 	lags := func(m *object.Volume) bool {
 		c := rules.CopyOn(m, node)
-		return c.Error != "" && cp.elapsed(c.Taken, max(2*every, time.Minute)) // one round fails whenever a task restarts
+		return c.Error != "" && cp.elapsed(c.Taken, max(2*every, time.Minute)) // one sync fails whenever a task restarts
 	}
 	home, _ := cp.snap.Nodes.Get(v.Home)
 	homeLacksGroups := object.FormatOf(&home.Description) < rules.GroupFormat
@@ -92,20 +95,20 @@ func (cp *copier) batch(v *object.Volume, node string) []*object.Volume {
 	}
 	return slices.DeleteFunc(cp.peers(v), func(m *object.Volume) bool {
 		keepsUp := cp.refreshable(m, node) && !lags(m)
-		return !keepsUp || wholeCopy(m, node) != wholeCopy(v, node)
+		return !keepsUp || hasCompleteCopy(m, node) != hasCompleteCopy(v, node)
 	})
 }
 
-// batchDue reports whether a round is due for any volume of a batch. Copies that show different instants,
-// as after a move, cannot fail over, and do not wait for the interval.
+// batchDue reports whether a sync is due for any volume of a batch. Copies from different points in time, as after a
+// move, cannot fail over, so they do not wait for the usual interval.
 func (cp *copier) batchDue(batch []*object.Volume, node string) bool {
 	first := rules.CopyOn(batch[0], node)
 	return slices.ContainsFunc(batch, func(m *object.Volume) bool {
 		c := rules.CopyOn(m, node)
 		apart := c.Taken != first.Taken
-		failed := c.Error != "" || first.Error != "" // roundDue has the pause for that
+		failed := c.Error != "" || first.Error != "" // syncDue has the delay for that
 		needsRealigning := apart && !failed
-		return cp.roundDue(m, c) || needsRealigning && cp.elapsed(max(c.Tried, first.Tried), realign)
+		return cp.syncDue(m, c) || (needsRealigning && cp.elapsed(max(c.Tried, first.Tried), realignDelay))
 	})
 }
 
@@ -125,7 +128,7 @@ func (e *evidence) volumesOf(s step) (all []*object.Volume) {
 func (cp *copier) refreshObsolete(s step) bool {
 	return slices.ContainsFunc(cp.volumesOf(s), func(v *object.Volume) bool {
 		removed := v == nil || v.Removing
-		if removed || moveBarsRounds(v, s.node) {
+		if removed || moveBlocksSyncs(v, s.node) {
 			return true
 		}
 		c := rules.CopyOn(v, s.node)
@@ -133,8 +136,8 @@ func (cp *copier) refreshObsolete(s step) bool {
 	})
 }
 
-// outcome is how the round of one volume has ended.
-type outcome struct {
+// syncOutcome is the result of one volume's sync.
+type syncOutcome struct {
 	volumerpc.Result
 	err error
 }
@@ -147,29 +150,29 @@ func (j *job) refresh(ctx context.Context) (effect, error) {
 	return func(v *object.Volume, _ time.Time) {
 		c := rules.CopyOn(v, j.node)
 		o, tried := outcomes[v.ID]
-		// One round fails whenever a task restarts, which is no problem to report.
+		// One sync fails whenever a task restarts, which is not worth reporting.
 		taskRestarted := errdefs.IsConflict(o.err) && j.failures == 0
-		nothingToRecord := !tried || j.passing(o.err) || taskRestarted
+		nothingToRecord := !tried || j.isTransient(o.err) || taskRestarted
 		if c == nil || nothingToRecord {
 			return
 		}
 		c.Error = j.text(o.err)
 		if o.err != nil {
-			// The copy is still that of its last round. The pause counts from the end of the failed one,
+			// The copy is still as the last successful sync left it. The retry delay counts from the end of the failed sync,
 			// however long that took.
 			c.Tried = time.Now().UnixNano()
 			return
 		}
 		c.Tried = began.UnixNano()
 		if j.last {
-			c.Tried = time.Now().UnixNano() // the machine's wait for its move counts from here
+			c.Tried = time.Now().UnixNano() // the node that is shutting down waits for its move for a time that counts from here
 		}
 		c.Epoch = v.Epoch
 		noteCopied(c, o.Result)
 	}, err
 }
 
-// noteCopied writes what a round has sent into the entry of its copy.
+// noteCopied writes what a sync has sent into the entry of its copy.
 func noteCopied(c *object.VolumeCopy, sent volumerpc.Result) {
 	c.Taken = sent.Taken
 	c.Size = sent.Size
@@ -177,8 +180,9 @@ func noteCopied(c *object.VolumeCopy, sent volumerpc.Result) {
 	c.Measured = true
 }
 
-// maxIdle returns how long a round may show no progress. Walks, and snapshots of 1.0.0, show none, so it allows for writing all
-// data to a slow disk. It doubles with each failure, so that a yet slower round ends in success.
+// maxIdle returns how long a sync may report no progress before it is cancelled. Directory scans report none, nor do
+// the snapshots of version 1.0.0, so the limit allows for writing all data to a slow disk. It doubles with each
+// failure, so that an even slower sync succeeds eventually.
 func (j *job) maxIdle(maxPause time.Duration) time.Duration {
 	const least, bytesPerSecond = 30 * time.Second, 10 << 20
 	idle := least + maxPause
@@ -188,9 +192,9 @@ func (j *job) maxIdle(maxPause time.Duration) time.Duration {
 	return idle << min(j.failures, 8)
 }
 
-// sendBatch makes the rounds of a step. It returns their outcomes by the volume's ID, and the first error.
-func (j *job) sendBatch(ctx context.Context) (outcomes map[string]outcome, err error) {
-	// The largest goes first, so that the copies show different instants only for a short time.
+// sendBatch runs the syncs of a step. It returns their outcomes by the volume's ID, and the first error.
+func (j *job) sendBatch(ctx context.Context) (outcomes map[string]syncOutcome, err error) {
+	// The largest goes first, so that the copies are from different points in time only for a short time.
 	batch := slices.Clone(j.batch)
 	slices.SortStableFunc(batch, func(a, b *object.Volume) int { return cmp.Compare(b.Size, a.Size) })
 	maxPause, rate := rules.NewUsage(j.snap).Limits(j.v)
@@ -198,26 +202,26 @@ func (j *job) sendBatch(ctx context.Context) (outcomes map[string]outcome, err e
 	for _, v := range batch[1:] {
 		round.With = append(round.With, refOf(v))
 	}
-	outcomes = map[string]outcome{}
+	outcomes = map[string]syncOutcome{}
 	for i, v := range batch {
 		round.Ref = refOf(v)
 		round.Rate = cmp.Or(rules.OptionsOf(v).Rate, rate)
 		round.MayShrink = rules.OptionsOf(v).MayShrink
 		if j.last {
 			round.Rate = 0
-			round.MaxPause = lastRoundPause
+			round.MaxPause = finalSyncPause
 		}
 		sent, copyErr := j.nodes.Copy(ctx, round, j.progress)
-		outcomes[v.ID] = outcome{Result: sent, err: copyErr}
+		outcomes[v.ID] = syncOutcome{Result: sent, err: copyErr}
 		if copyErr != nil && i == 0 {
-			// The others have no snapshot to send, and keep the instant that they share with this one.
+			// The others have no snapshot to send, and stay at the point in time that they share with this one.
 			for _, m := range batch[1:] {
-				outcomes[m.ID] = outcome{err: fmt.Errorf("volume %s: %w", v.Name, copyErr)}
+				outcomes[m.ID] = syncOutcome{err: fmt.Errorf("volume %s: %w", v.Name, copyErr)}
 			}
 			return outcomes, copyErr
 		}
 		err = cmp.Or(err, copyErr)
-		// The further rounds take no snapshot, but ask for the one that the first round took.
+		// The remaining syncs take no snapshot, but ask for the one that the first sync took.
 		round.At = outcomes[batch[0].ID].Taken
 		round.With = nil
 	}

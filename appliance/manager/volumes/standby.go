@@ -10,36 +10,40 @@ import (
 	rules "skep/store/volumes"
 )
 
+// A volume with the option copies has standbys: nodes that keep a regularly synced copy, so that the volume survives
+// the loss of its home node. This file chooses those nodes, and replaces them when they become unsuitable. refresh.go
+// runs the syncs.
+
 const (
-	// absence is how long a node with a standby copy may be down before another one gets one.
-	absence = 10 * time.Minute
-	// copyAgain is the longest pause after the first round that failed. Each attempt may freeze the
-	// tasks, so the pause doubles up to lastCopyAgain.
-	copyAgain     = 30 * time.Second
-	lastCopyAgain = 30 * time.Minute
-	// realign is the pause before a round for copies of a group that show different instants.
-	realign = 2 * time.Second
+	// standbyDownLimit is how long a standby may be down before another node gets a copy.
+	standbyDownLimit = 10 * time.Minute
+	// syncRetry is the longest delay after the first failed sync. Each attempt may freeze the tasks, so the delay doubles
+	// up to maxSyncRetry.
+	syncRetry    = 30 * time.Second
+	maxSyncRetry = 30 * time.Minute
+	// realignDelay is the delay before a sync if the copies of a group are from different points in time.
+	realignDelay = 2 * time.Second
 )
 
-// copier is the part of a round that decides where standby copies are, and when they are refreshed.
+// copier is the part of a pass that decides where standby copies are, and when they are refreshed.
 type copier struct {
 	*evidence
 	*clock
 }
 
-// peers returns the volumes of v's group that can be copied from its home now, in the same order for
-// each of them. Those that are not to be copied are peers only of each other.
+// peers returns the volumes of v's group that can be copied from its home now, in the same order for each of them.
+// Volumes that opt out with copies: 1 are peers only of each other.
 func (cp *copier) peers(v *object.Volume) []*object.Volume {
 	peers := slices.DeleteFunc(cp.group(v), func(m *object.Volume) bool {
 		copiedAlike := m.Home == v.Home && cp.usage.Uncopied(m) == cp.usage.Uncopied(v)
-		return !copiedAlike || !cp.healthy(m) || !cp.surveyed(m)
+		return !copiedAlike || !cp.healthy(m) || !cp.polled(m)
 	})
 	slices.SortFunc(peers, func(a, b *object.Volume) int { return cmp.Compare(a.ID, b.ID) })
 	return peers
 }
 
-// chooseStandbys gives the volumes of a group as many standby copies as any of them asks for, on the same
-// nodes. A copy on a node that no longer suits is kept up to date until the others are whole.
+// chooseStandbys gives the volumes of a group as many standby copies as any of them asks for, on the same nodes. A copy
+// on a node that is no longer suitable is kept up to date until the new copies are complete.
 func (cp *copier) chooseStandbys(v *object.Volume) {
 	group := slices.DeleteFunc(cp.peers(v), func(m *object.Volume) bool { return m.Move != nil })
 	if len(group) == 0 || group[0] != v {
@@ -49,7 +53,7 @@ func (cp *copier) chooseStandbys(v *object.Volume) {
 		cp.noteOccupied(m)
 	}
 	want := cp.usage.Protection(v).Copies - 1
-	chosen := cp.withSubstitutes(group, cp.suitingStandbys(group), want)
+	chosen := cp.withSubstitutes(group, cp.suitableStandbys(group), want)
 	for len(chosen) < want {
 		node := cp.nextStandby(group, chosen)
 		if node == "" {
@@ -61,10 +65,11 @@ func (cp *copier) chooseStandbys(v *object.Volume) {
 	complete := len(chosen) == want
 	for _, m := range group {
 		for _, node := range chosen {
-			if c := entry(m, node); !c.Ahead {
-				c.Until = 0
+			c := ensureCopy(m, node)
+			if !c.Ahead {
+				c.Until = 0 // a copy without an expiry time is a standby
 			}
-			complete = complete && wholeCopy(m, node)
+			complete = complete && hasCompleteCopy(m, node)
 		}
 	}
 	for _, m := range group {
@@ -72,8 +77,8 @@ func (cp *copier) chooseStandbys(v *object.Volume) {
 	}
 }
 
-// noteOccupied fails the standby copies on former homes whose data a container keeps from being set aside. No round is
-// tried there, so none would fail.
+// noteOccupied sets an error on each standby copy whose node is a former home where a container still uses the old
+// data. That data cannot be set aside, so no sync is attempted there, and nothing else would report the problem.
 func (cp *copier) noteOccupied(v *object.Volume) {
 	for i, c := range v.Copies {
 		d := cp.dirOn(v, c.Node)
@@ -84,24 +89,24 @@ func (cp *copier) noteOccupied(v *object.Volume) {
 	}
 }
 
-// expireSurplus ends the standby copies of v that are not on the chosen nodes. complete says whether those
-// nodes have whole copies of its group.
+// expireSurplus turns the standby copies of v that are not on the chosen nodes into spare copies, which are deleted
+// later. complete says whether the chosen nodes have complete copies of the whole group.
 func (cp *copier) expireSurplus(v *object.Volume, chosen []string, complete bool) {
 	for i := range v.Copies {
 		c := &v.Copies[i]
 		surplus := c.Standby() && !slices.Contains(chosen, c.Node)
-		// A surplus copy expires only when all chosen ones are whole, unless it has nothing yet. One that
-		// has failed stays until then too, since its error keeps its node from being chosen again.
+		// A surplus copy expires only when all chosen ones are complete, unless it has nothing yet. One that has failed
+		// stays until then too, since its error keeps its node from being chosen again.
 		neverBegun := c.Taken == 0 && c.Error == ""
 		dispensable := complete || neverBegun
 		if surplus && dispensable {
-			c.Until = cp.now.Add(spare).UnixNano()
+			c.Until = cp.now.Add(spareCopyLife).UnixNano()
 			c.Error = ""
 		}
 	}
 }
 
-// standbyNodes returns the nodes that have a standby copy of any of some volumes.
+// standbyNodes returns the nodes that have a standby copy of any volume of a group.
 func standbyNodes(group []*object.Volume) (nodes []string) {
 	for _, v := range group {
 		for _, c := range v.Copies {
@@ -113,15 +118,15 @@ func standbyNodes(group []*object.Volume) (nodes []string) {
 	return nodes
 }
 
-// suitingStandbys returns the nodes whose standby copies may stay. Those that lack the least come first.
-func (cp *copier) suitingStandbys(group []*object.Volume) []string {
+// suitableStandbys returns the nodes whose standby copies may stay. Those with the least data still to copy come first.
+func (cp *copier) suitableStandbys(group []*object.Volume) []string {
 	nodes := slices.DeleteFunc(standbyNodes(group), func(node string) bool {
 		n, ok := cp.snap.Nodes.Get(node)
-		return !ok || slices.ContainsFunc(group, func(v *object.Volume) bool { return !cp.suits(v, n) })
+		return !ok || slices.ContainsFunc(group, func(v *object.Volume) bool { return !cp.isSuitableStandby(v, n) })
 	})
 	lacks := func(node string) (bytes int64) {
 		for _, v := range group {
-			if !wholeCopy(v, node) {
+			if !hasCompleteCopy(v, node) {
 				bytes += max(v.Size, 1)
 			}
 		}
@@ -131,27 +136,28 @@ func (cp *copier) suitingStandbys(group []*object.Volume) []string {
 	return nodes
 }
 
-// suits reports whether a node can go on having a standby copy.
-func (cp *copier) suits(v *object.Volume, n *object.Node) bool {
+// isSuitableStandby reports whether a node can remain a standby of v.
+func (cp *copier) isSuitableStandby(v *object.Volume, n *object.Node) bool {
 	if cp.usage.Unfit(v, n) != "" || cp.drained(n.ID) {
 		return false
 	}
-	if longDown := cp.gone(n.ID) && cp.elapsed(n.StateSince, absence); longDown {
+	if longDown := cp.gone(n.ID) && cp.elapsed(n.StateSince, standbyDownLimit); longDown {
 		return false
 	}
-	// A copy whose rounds fail stays, unless its node has no room for the data, or is occupied.
+	// Failing syncs alone do not disqualify a node. They do if it has too little disk space, or a container there uses
+	// the volume's former data.
 	c := rules.CopyOn(v, n.ID)
 	failing := c != nil && c.Error != ""
-	return !failing || cp.refuses([]*object.Volume{v}, n) == ""
+	return !failing || cp.whyCannotStore([]*object.Volume{v}, n) == ""
 }
 
-// nextStandby returns another node for the copies of a group, or nothing. If none can take all volumes,
-// those that ask for copies themselves still get theirs.
+// nextStandby returns another node for the copies of a group, or "". If none can take all volumes, those that ask for
+// copies themselves still get theirs.
 func (cp *copier) nextStandby(group []*object.Volume, chosen []string) string {
 	asking := slices.DeleteFunc(slices.Clone(group), func(v *object.Volume) bool { return rules.OptionsOf(v).Copies < 2 })
 	for _, needed := range [][]*object.Volume{group, asking} {
 		cs := cp.standbyCandidates(group, needed, chosen)
-		// A copy on a node that has no place for the tasks now is still better than none.
+		// A copy on a node that cannot run the tasks now is still better than none.
 		fit := slices.DeleteFunc(slices.Clone(cs), func(c candidate) bool { return cp.isUseless(group, c.node) })
 		if node := cmp.Or(best(fit), best(cs)); node != "" {
 			return node
@@ -172,28 +178,29 @@ func (e *evidence) standbyCandidates(group, needed []*object.Volume, chosen []st
 		if !lacksCopy || holdsOtherData {
 			return "it has a copy"
 		}
-		return e.refuses(needed, n)
+		return e.whyCannotStore(needed, n)
 	})
 	return cs
 }
 
 // isUseless reports whether the tasks of a group could not start on a node's copies.
 func (e *evidence) isUseless(group []*object.Volume, node string) bool {
-	return e.cannotStart(group, node, e.arrivals(group, node)) != ""
+	return e.whyCannotStart(group, node, e.competingTasks(group, node)) != ""
 }
 
 // substitutes returns the nodes that could replace one of a group's standbys if they can get the images.
 func (e *evidence) substitutes(group []*object.Volume, standbys []string) (nodes []string) {
 	for _, c := range e.standbyCandidates(group, group, standbys) {
-		if e.missingPath(group, c.node) == "" && e.unschedulable(group, c.node, e.arrivals(group, c.node)) == "" {
+		if e.missingPath(group, c.node) == "" && e.whySchedulerRefuses(group, c.node, e.competingTasks(group, c.node)) == "" {
 			nodes = append(nodes, c.node)
 		}
 	}
 	return nodes
 }
 
-// withSubstitutes puts the standbys on which the tasks could not start last, and other nodes before them. Such a node
-// must have answered for the images and paths. Otherwise the copy would go from node to node while a registry is down.
+// withSubstitutes returns the standbys in order of preference: first those on which the tasks could start, then
+// substitutes for the others, and then those others. A substitute must have confirmed that it has the images and paths.
+// Otherwise the copy would move from node to node while a registry is down.
 func (cp *copier) withSubstitutes(group []*object.Volume, standbys []string, want int) []string {
 	var useful, useless []string
 	for _, node := range standbys {
@@ -215,25 +222,26 @@ func (cp *copier) withSubstitutes(group []*object.Volume, standbys []string, wan
 	return append(useful, useless...)
 }
 
-// entry returns the entry of a node's copy, which it adds if there is none.
-func entry(v *object.Volume, node string) *object.VolumeCopy {
+// ensureCopy returns the record's entry for a node's copy, and adds one if there is none.
+func ensureCopy(v *object.Volume, node string) *object.VolumeCopy {
 	if rules.CopyOn(v, node) == nil {
 		v.Copies = append(v.Copies, object.VolumeCopy{Node: node})
 	}
 	return rules.CopyOn(v, node)
 }
 
-// roundDue reports whether a standby copy is to be brought up to date.
-func (cp *copier) roundDue(v *object.Volume, c *object.VolumeCopy) bool {
+// syncDue reports whether a standby copy should be synced now.
+func (cp *copier) syncDue(v *object.Volume, c *object.VolumeCopy) bool {
 	wait := cp.usage.Protection(v).Every
 	if c.Error != "" {
-		wait = min(wait, copyAgain)
+		wait = min(wait, syncRetry)
 	} else if c.Epoch != v.Epoch && v.NoFailover != "" {
 		return true // only a copy of the present epoch can take over
 	} else if c.Files == 0 {
-		// The first round, or a move, often comes before the task's first write. A copy that a move has left is not
-		// measured. The pause doubles with the volume's age, since a volume may stay empty.
-		wait = min(wait, max(copyAgain, time.Unix(0, c.Tried).Sub(v.CreatedAt)))
+		// The copy may be empty only because the first sync, or a move, came before the task's first write, so it is synced
+		// sooner. (A copy that a move has left is not measured, and also shows no files.) The delay grows with the volume's
+		// age, since a volume may stay empty.
+		wait = min(wait, max(syncRetry, time.Unix(0, c.Tried).Sub(v.CreatedAt)))
 	}
 	return cp.elapsed(c.Tried, wait)
 }

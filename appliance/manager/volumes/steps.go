@@ -9,7 +9,11 @@ import (
 	rules "skep/store/volumes"
 )
 
-// action is what a step does.
+// A step is a request that makes a node's disk agree with a volume's record, such as a sync or a deletion. This file
+// derives the steps from the records and the inventories. work.go decides which of them may start now, and job.go
+// carries them out.
+
+// action is what a step does. Its value appears in the log.
 type action string
 
 const (
@@ -27,7 +31,8 @@ const (
 	drop       action = "delete"
 )
 
-// step is a request about one volume. node is where it writes, or the home for a backup.
+// step is a request about one volume. node is the node that it writes to, or the home for a backup. A step is a map
+// key, so all of its fields must be comparable.
 type step struct {
 	action action
 	ref    volumerpc.Ref
@@ -35,15 +40,17 @@ type step struct {
 	// role is that of the directory to set aside or delete, and move the ID of the step's move.
 	role volumerpc.Role
 	move string
-	// with has the IDs of the volumes that are copied to a standby, or backed up, together with ref's, between spaces.
+	// with has the IDs of the other volumes that are synced or backed up together with ref's. They are joined by spaces,
+	// because a slice is not comparable; [step.ids] splits them.
 	with string
-	// last is set for the round after the tasks have stopped for a shutdown. No option slows it down.
+	// last is set for the final sync, after the tasks have stopped for a shutdown. The options rate and max_pause do not
+	// apply to it.
 	last bool
-	// terms are those of a backup or a verification: see termsOf.
-	terms string
-	// trustsHome is set if the directory is given up because the home has its data.
+	// settings are those of a backup or a verification: see backupSettings.
+	settings string
+	// trustsHome is set if the directory may be given up only because the home has its data.
 	trustsHome bool
-	// seen is the home that is to be confirmed.
+	// seen is the state of the home that a confirm step confirms.
 	seen volumerpc.Seen
 }
 
@@ -51,34 +58,34 @@ func refOf(v *object.Volume) volumerpc.Ref {
 	return volumerpc.Ref{ID: v.ID, Name: v.Name, Epoch: v.Epoch}
 }
 
-// steps returns the steps that should begin. It is called only if decide has changed nothing.
-func (r *round) steps() (steps []step) {
-	for _, v := range r.drafts {
-		if r.surveyed(v) {
-			steps = slices.Concat(steps, r.work(v))
+// steps returns the steps that should start. It is called only if decide has changed nothing.
+func (p *pass) steps() (steps []step) {
+	for _, v := range p.drafts {
+		if p.polled(v) {
+			steps = slices.Concat(steps, p.stepsFor(v))
 		}
 	}
-	for _, id := range slices.Sorted(maps.Keys(r.dirs)) {
-		for _, d := range r.dirs[id] {
-			if a := r.tidy(r.byID[id], &d); a != "" {
-				steps = append(steps, tidyStep(a, r.byID[id], &d))
+	for _, id := range slices.Sorted(maps.Keys(p.dirs)) {
+		for _, d := range p.dirs[id] {
+			if a := p.cleanupAction(p.byID[id], &d); a != "" {
+				steps = append(steps, cleanupStep(a, p.byID[id], &d))
 			}
 		}
 	}
 	return steps
 }
 
-// tidyStep returns the step that does with a directory what tidy has decided. v may be nil.
-func tidyStep(a action, v *object.Volume, d *dir) step {
+// cleanupStep returns the step that carries out the action a, from cleanupAction, on a directory. v may be nil.
+func cleanupStep(a action, v *object.Volume, d *dir) step {
 	lives := v != nil && !v.Removing
 	hasOwnData := d.Whole() && d.Role != volumerpc.Unpacked
 	return step{action: a, ref: d.Ref, node: d.node, role: d.Role, trustsHome: lives && hasOwnData}
 }
 
-// work returns the steps that a record asks for.
-func (r *round) work(v *object.Volume) (steps []step) {
+// stepsFor returns the steps that a record calls for.
+func (p *pass) stepsFor(v *object.Volume) (steps []step) {
 	add := func(a action, node, move string) {
-		if r.up(node) {
+		if p.up(node) {
 			steps = append(steps, step{action: a, ref: refOf(v), node: node, move: move})
 		}
 	}
@@ -89,97 +96,98 @@ func (r *round) work(v *object.Volume) (steps []step) {
 	}
 	switch {
 	case v.Removing:
-		// Its directories are deleted by tidy.
-	case unpacks && !r.healthy(v):
+		// Its directories are deleted by the cleanup steps.
+	case unpacks && !p.healthy(v):
 		// There is nothing to copy meanwhile.
-	case rules.OnFailedDisk(r.snap, v.Home, v.Name) != "":
+	case rules.OnFailedDisk(p.snap, v.Home, v.Name) != "":
 		return nil // it waits for the disk, or for a promotion
 	case v.Origin != "" && v.Rival == "":
-		// The record has a new epoch, which its home has not begun yet.
-		if r.mayActivate(v) {
+		// The record has a new epoch, which its home has not activated yet.
+		if p.mayActivate(v) {
 			add(activate, v.Home, "")
 		}
-	case !r.confirmed(v):
+	case !p.confirmed(v):
 		// Nothing is copied from a home that may have come back with an older disk.
-		home := r.openHome(v)
-		answers := r.healthy(v) && home != nil
-		if answers && r.reconciler.compared(v, home) {
-			steps = append(steps, step{action: confirm, ref: refOf(v), node: v.Home, seen: r.reconciler.seen(v, home)})
+		home := p.openHome(v)
+		answers := p.healthy(v) && home != nil
+		if answers && p.reconciler.readyToConfirm(v, home) {
+			steps = append(steps, step{action: confirm, ref: refOf(v), node: v.Home, seen: p.reconciler.confirmation(v, home)})
 		}
 	case v.Move != nil:
-		if a := r.moveAction(v); a != "" {
+		if a := p.moveAction(v); a != "" {
 			add(a, v.Move.To, v.Move.ID)
 		}
-		steps = append(steps, r.copier.refreshSteps(v)...)
+		steps = append(steps, p.copier.refreshSteps(v)...)
 	default:
-		steps = r.copier.refreshSteps(v)
+		steps = p.copier.refreshSteps(v)
 	}
-	return append(steps, r.backups.backupSteps(v)...)
+	return append(steps, p.backups.backupSteps(v)...)
 }
 
 // mayActivate reports whether the home may be given its new epoch now.
-func (r *round) mayActivate(v *object.Volume) bool {
-	mayHaveFormerData := rules.Anew(v) && (!r.disks.known(place{v.ID, v.Home}) || r.formerDir(v) != nil)
+func (p *pass) mayActivate(v *object.Volume) bool {
+	mayHaveFormerData := rules.Anew(v) && (!p.disks.known(place{v.ID, v.Home}) || p.formerDir(v) != nil)
 	if mayHaveFormerData {
-		return false // the node would go on with what it has, so tidy clears that away first
+		return false // the node would keep using its old directory, so that must be cleaned up first
 	}
 	if v.Origin == object.OriginNew {
-		return r.reconciler.mayCreate(v)
+		return p.reconciler.mayCreate(v)
 	}
 	// The data that a promotion replaces cannot be set aside while a task still has it.
 	replaces := v.Origin == object.OriginKept || v.Origin == object.OriginBackup
-	return !replaces || !r.inUse(v)
+	return !replaces || !p.inUse(v)
 }
 
-// moveAction returns the step that the phase of a move needs, or nothing.
-func (r *round) moveAction(v *object.Volume) action {
+// moveAction returns the step that the phase of a move needs, or "".
+func (p *pass) moveAction(v *object.Volume) action {
 	switch m := v.Move; {
-	case m.Restore != nil || !r.takesCopy(v, m.To):
+	case m.Restore != nil || !p.maySyncTo(v, m.To):
 		// A restore sends nothing from the home, and a target may have data that must be set aside first.
 	case m.Phase == object.MoveCopying:
 		return precopy
-	case m.Phase == object.MoveStopping && !r.inUse(v):
+	case m.Phase == object.MoveStopping && !p.inUse(v):
 		return finish
 	}
 	return ""
 }
 
-// takesCopy reports whether a round may write to a node. The volume is confirmed.
-func (e *evidence) takesCopy(v *object.Volume, node string) bool {
+// maySyncTo reports whether a sync may overwrite a node's copy of v. The caller has checked that the home is confirmed.
+func (e *evidence) maySyncTo(v *object.Volume, node string) bool {
 	d := e.dirOn(v, node)
 	c := rules.CopyOn(v, node)
 	switch {
 	case !e.disks.known(place{v.ID, node}), c != nil && c.Ahead:
-		return false // it has, or may have, writes that the home lacks
+		return false // it has, or may have, writes that are missing on the home
 	case d == nil || !d.Whole():
 		return true // there is nothing to lose
 	}
-	// A whole copy is overwritten only by its descendant.
-	return d.Role == volumerpc.Copy && e.standingOf(v, e.openHome(v), d) == covered
+	// A complete copy is overwritten only by data that descends from it.
+	return d.Role == volumerpc.Copy && e.compareWithHome(v, e.openHome(v), d) == covered
 }
 
-// obsolete reports whether a step that is running is to be interrupted.
-func (r *round) obsolete(s step) bool {
-	v := r.byID[s.ref.ID]
+// obsolete reports whether a step that is running should be cancelled.
+func (p *pass) obsolete(s step) bool {
+	v := p.byID[s.ref.ID]
 	removed := v == nil || v.Removing
 	switch {
-	case r.gone(s.node):
+	case p.gone(s.node):
 		return true
 	case slices.Contains([]action{demote, setAside, drop, dropMirror}, s.action):
 		return false // these are for directories that the record no longer wants
-	case removed || !current(v, s):
+	case removed || !isCurrent(v, s):
 		return true
-	case s.action != unpack && r.gone(v.Home):
+	case s.action != unpack && p.gone(v.Home):
 		return true // every other step needs the home
 	case s.action == refresh:
-		return r.copier.refreshObsolete(s) || !s.last && r.lastRoundDue(r.volumesOf(s), s.node)
+		// A routine sync gives way to the final sync of a shutdown.
+		return p.copier.refreshObsolete(s) || (!s.last && p.finalSyncDue(p.volumesOf(s), s.node))
 	default:
-		return s.onBackups() && backupObsolete(r.volumesOf(s), s)
+		return s.isBackupOrVerify() && backupObsolete(p.volumesOf(s), s)
 	}
 }
 
-// current reports whether a record is still at the epoch and in the move that a step is for.
-func current(v *object.Volume, s step) bool {
+// isCurrent reports whether a record is still at the epoch and in the move that a step is for.
+func isCurrent(v *object.Volume, s step) bool {
 	sameMove := v.Move != nil && v.Move.ID == s.move
 	return v.Epoch == s.ref.Epoch && (s.move == "" || sameMove)
 }

@@ -15,19 +15,19 @@ import (
 
 // If a volume's home, the node with its data, is lost, its tasks normally wait. But many volumes never hold data: an
 // image declares one that its program does not use, or two services share a socket. We call such a volume vacant, and
-// start it empty on another node instead. A project's folder that no task has changed is vacant, too: the next task
-// fills it from its spec.
+// start it empty on another node instead. A volume for a project's directory that no task has changed is vacant, too:
+// the next task fills it from its spec.
 //
 // A database that has yet to write its first file must not be mistaken for this. So while the home is up, the leader
-// records a volume as vacant only if the home reports no data after the tasks have run for a while (noteVacancy).
-// When the home is lost, only a recent note counts (leaveVacant).
+// records a volume as vacant only if the home reports no data after the tasks have run for a while (noteVacancy). When
+// the home is lost, only a recent note counts (restartVacantElsewhere).
 
 const (
-	// settling is how long a task must have run without writing a file.
-	settling = 30 * time.Second
-	// watchVacant is the interval of inventories for a home without data. A first file that is written
-	// later than the last one stays on the lost node, and is set aside if that returns.
-	watchVacant = 5 * time.Second
+	// vacantAfter is how long a task must have run without writing a file.
+	vacantAfter = 30 * time.Second
+	// pollVacant is the polling interval for a home without data. A first file that is written after the last poll stays
+	// on the lost node, and is set aside if that returns.
+	pollVacant = 5 * time.Second
 	// vacantStep is how often a record notes that its volume is still vacant, and vacantLife how old that
 	// note may be when the home goes down. An older one is from before a time without a leader.
 	vacantStep = 5 * time.Minute
@@ -37,7 +37,7 @@ const (
 // mayBeVacant reports whether v's home has no data, and no user has asked to protect what it will get.
 func (mv *mover) mayBeVacant(v *object.Volume) bool {
 	home := mv.openHome(v)
-	mayHaveData := home == nil || !home.Vacant && !mv.isInRelease(v, home)
+	mayHaveData := home == nil || (!home.Vacant && !mv.isInRelease(v, home))
 	if mayHaveData || mv.snap.Cluster().Level() < rules.GroupFormat { // a lower level cannot record it
 		return false
 	}
@@ -46,8 +46,8 @@ func (mv *mover) mayBeVacant(v *object.Volume) bool {
 	return isUnprotected && len(mv.usage.Users(v)) > 0 && mv.usage.Protection(v).Copies < 2
 }
 
-// isInRelease reports whether the services of v can fill it again with the files of its home. Whichever task starts
-// first must find files there, so each of them has to carry some version.
+// isInRelease reports whether the home has only files that a deploy uploaded, and that v's services can put there
+// again. Whichever task starts first must find the files, so each service has to carry some version of them.
 func (mv *mover) isInRelease(v *object.Volume, home *dir) (found bool) {
 	for _, user := range mv.usage.Users(v) {
 		carried, _ := labelspec.FolderVersions(user.Service.Spec.TaskTemplate.ContainerSpec.Labels) // a wrong label carries none
@@ -71,7 +71,7 @@ func (mv *mover) groupMayBeVacant(v *object.Volume) bool {
 	return mv.mayBeVacant(v) && !slices.ContainsFunc(mv.group(v), func(m *object.Volume) bool { return !mv.mayBeVacant(m) })
 }
 
-// noteVacancy records whether a volume is vacant. Without an answer of its home the record stays as it is.
+// noteVacancy records whether a volume is vacant. Without a valid inventory from its home, the record stays as it is.
 func (mv *mover) noteVacancy(v *object.Volume) {
 	if n, member := mv.snap.Nodes.Get(v.Home); member && object.NodeReasonOf(n.Status) == object.NodeAway {
 		v.Vacant = 0 // Skep is stopped there, so its tasks write unobserved, and a poweroff may follow
@@ -79,9 +79,9 @@ func (mv *mover) noteVacancy(v *object.Volume) {
 	if !mv.up(v.Home) || !mv.disks.known(place{v.ID, v.Home}) {
 		return
 	}
-	inventoryTime := mv.disks.surveys[v.Home].at
+	inventoryTime := mv.disks.inventories[v.Home].at
 	unsettled := func(t *object.Task) bool {
-		return t.Status.State != swarm.TaskStateRunning || inventoryTime.Sub(time.Unix(0, t.RunningSince)) < settling
+		return t.Status.State != swarm.TaskStateRunning || inventoryTime.Sub(time.Unix(0, t.RunningSince)) < vacantAfter
 	}
 	v.Vacant = 0 // unless it is set again below
 	if !mv.confirmed(v) || !mv.mayBeVacant(v) {
@@ -92,9 +92,9 @@ func (mv *mover) noteVacancy(v *object.Volume) {
 	}
 }
 
-// leaveVacant starts the volumes of v's group, those that its tasks mount together, empty on another node. It does so
+// restartVacantElsewhere starts the volumes of v's group, those that its tasks mount together, empty on another node. It does so
 // only if all were vacant when their home went down, and not while that node is restarting.
-func (mv *mover) leaveVacant(v *object.Volume) {
+func (mv *mover) restartVacantElsewhere(v *object.Volume) {
 	if v.Vacant == 0 || !mv.gone(v.Home) {
 		return
 	}
@@ -117,11 +117,11 @@ func (mv *mover) leaveVacant(v *object.Volume) {
 	if slices.ContainsFunc(group, mayHaveData) || len(mv.wantedTasks(group)) == 0 {
 		return
 	}
-	if mv.leftBehind(group) != "" {
-		return // a database on a local volume would start empty, and its folder would then keep it on the new node
+	if mv.localDataLeftBehind(group) != "" {
+		return // a database on a local volume would start empty, and the volume for its project directory would then keep it on the new node
 	}
 	candidates, _ := mv.candidates(group, func(n *object.Node) string {
-		return cmp.Or(mv.refuses(group, n), mv.cannotStart(group, n.ID, mv.arrivals(group, n.ID)))
+		return cmp.Or(mv.whyCannotStore(group, n), mv.whyCannotStart(group, n.ID, mv.competingTasks(group, n.ID)))
 	})
 	if node := best(candidates); node != "" {
 		for _, m := range group {

@@ -9,10 +9,10 @@ import (
 	rules "skep/store/volumes"
 )
 
-// A backup is of use only if it can be restored. The leader therefore has a volume's home, the node with its data,
-// verify a backup at intervals and when a user asks. The node reads the backup back, or restores it into scratch
-// space and runs the user's commands on it (package volumehost). This file decides when that is due, and writes the
-// outcome into the volume's record.
+// A backup is useful only if it can be restored. The leader therefore has a volume's home, the node with its data,
+// verify a backup at intervals and when a user asks. The node reads the backup back, or restores it into scratch space
+// and runs the user's commands on it (package volumehost). This file decides when that is due, and writes the outcome
+// into the volume's record.
 
 const (
 	// firstVerify is how long after backups were turned on the first one is verified. A week would
@@ -83,13 +83,13 @@ func (j *job) verify(ctx context.Context) (effect, error) {
 	if req.Repository, err = repository(j.snap, j.v.Target, j.v.Name); err == nil {
 		proof, err = j.nodes.Verify(ctx, j.node, req)
 	}
-	if j.passing(err) {
+	if j.isTransient(err) {
 		return nil, err // the error is temporary, so the step is repeated and nothing is recorded
 	}
 	// After a failure, list the target's backups: this one may be gone, or others may share its damage.
 	noteTarget := noChange
 	if err != nil {
-		noteTarget, _ = j.lookAtTarget(ctx, req.Repository, before)
+		noteTarget, _ = j.checkTarget(ctx, req.Repository, before)
 	}
 	return func(v *object.Volume, now time.Time) {
 		if v.Target != j.v.Target {

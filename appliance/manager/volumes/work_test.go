@@ -36,7 +36,7 @@ func TestAdmits_NoLongStepDelaysARound(t *testing.T) {
 	} {
 		due := object.Volume{Options: map[string]string{"copies": "2"}, Copies: copiedTo("b", time.Hour, ""), Move: c.move}
 		r := twoVolumes{pg: due, wal: due}.settle(t)
-		k := &keeper{jobs: map[step]*job{}}
+		k := &controller{jobs: map[step]*job{}}
 		for _, j := range c.jobs {
 			k.jobs[j.step] = j
 			for _, p := range j.places() {
@@ -51,7 +51,7 @@ func TestAdmits_NoLongStepDelaysARound(t *testing.T) {
 }
 
 func TestPause_IsShortWhileAHomeFailsToOpen(t *testing.T) {
-	for origin, want := range map[object.VolumeOrigin]time.Duration{object.OriginHome: 2 * time.Second, object.OriginKept: lastPause, "": lastPause} {
+	for origin, want := range map[object.VolumeOrigin]time.Duration{object.OriginHome: 2 * time.Second, object.OriginKept: maxStepRetry, "": maxStepRetry} {
 		if got := (failure{count: 20}).pause(&object.Volume{Origin: origin}); got != want {
 			t.Errorf("origin %q: got %v, want %v", origin, got, want)
 		}

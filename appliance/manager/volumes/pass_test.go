@@ -114,9 +114,9 @@ func (w *world) settle(t *testing.T) string {
 				tx.Create(w.node(id))
 			}
 			if !slices.Contains([]string{"down", "away", "removed", "failed"}, w.nodes[id]) {
-				d.put(id, survey{Inventory: w.inventory(id), began: 100})
+				d.put(id, nodeInventory{Inventory: w.inventory(id), began: 100})
 			} else if w.nodes[id] == "failed" {
-				d.unsure[id] = survey{Inventory: w.inventory(id)}
+				d.unreliable[id] = nodeInventory{Inventory: w.inventory(id)}
 			}
 		}
 		if w.v.Name != "none" {
@@ -131,7 +131,7 @@ func (w *world) settle(t *testing.T) string {
 		w.more(t, s)
 	}
 	for range 5 {
-		r := newRound(s.Snapshot(), d, noon)
+		r := newPass(s.Snapshot(), d, noon)
 		tx := r.decide()
 		if tx.Empty() {
 			return describe(r)
@@ -144,7 +144,7 @@ func (w *world) settle(t *testing.T) string {
 	return ""
 }
 
-func describe(r *round) string {
+func describe(r *pass) string {
 	var parts []string
 	if v := r.byID["id"]; v != nil {
 		parts = append(parts, strings.TrimSpace(fmt.Sprintf("%s/%d %s", v.Home, v.Epoch, v.Origin)))
@@ -166,7 +166,7 @@ func describe(r *round) string {
 	return strings.Join(parts, "; ")
 }
 
-func TestRound(t *testing.T) {
+func TestPass(t *testing.T) {
 	type nodes = map[string]string
 	two := map[string]string{"copies": "2"}
 	nightly := map[string]string{"backup": "b"}
@@ -246,10 +246,10 @@ func TestDisks_AnInventoryCountsOnlyAfterTheLastStep(t *testing.T) {
 	d.begin(p)
 	early := d.tick()
 	d.end(p)
-	if d.put("a", survey{began: early}); d.known(p) || !d.surveys["a"].stale || !d.known(place{"other", "a"}) {
+	if d.put("a", nodeInventory{began: early}); d.known(p) || !d.inventories["a"].stale || !d.known(place{"other", "a"}) {
 		t.Error("an inventory from the time of a step counts for its volume, or does not for another")
 	}
-	if d.put("a", survey{began: d.tick()}); !d.known(p) {
+	if d.put("a", nodeInventory{began: d.tick()}); !d.known(p) {
 		t.Error("a later inventory does not count")
 	}
 }

@@ -36,11 +36,11 @@ func (n *refusing) SetAside(_ context.Context, _ string, ref volumerpc.Ref, role
 	return nil
 }
 
-func TestCarry_AMoveGoesOnAndAnEarlierVersionKeepsItsWholeCopy(t *testing.T) {
+func TestSyncForMove_AMoveGoesOnAndAnEarlierVersionKeepsItsWholeCopy(t *testing.T) {
 	for _, taken := range []int64{0, 5} {
 		target := &refusing{held: volumerpc.Held{Ref: volumerpc.Ref{ID: "id", Epoch: 1}, Role: volumerpc.Copy, Taken: taken}}
 		j := &job{step: step{ref: volumerpc.Ref{ID: "id", Epoch: 2}, node: "b", move: "m"}, snap: store.New().Snapshot(), nodes: target}
-		if sent, err := j.carry(t.Context(), volumerpc.Round{Mode: volumerpc.Final}); err != nil || sent.Taken == 0 {
+		if sent, err := j.syncForMove(t.Context(), volumerpc.Round{Mode: volumerpc.Final}); err != nil || sent.Taken == 0 {
 			t.Errorf("to a copy of the instant %d: %+v, %v", taken, sent, err)
 		}
 		if whole := taken != 0; target.overwritten == whole {
@@ -61,7 +61,7 @@ func (n *preparing) Copy(context.Context, volumerpc.Round, volumerpc.Progress) (
 }
 
 func TestPrecopy_GoesOnWhileTheTargetPrepares(t *testing.T) {
-	target := &preparing{left: 2 * maxRounds}
+	target := &preparing{left: 2 * maxPrecopySyncs}
 	j := &job{step: step{node: "b", move: "m"}, nodes: target, snap: store.New().Snapshot(), v: &object.Volume{Move: &object.VolumeMove{}}}
 	if _, err := j.precopy(t.Context()); err != nil || target.left != 0 {
 		t.Errorf("the tasks would stop %d rounds too early: %v", target.left, err)

@@ -11,7 +11,7 @@ import (
 	"skep/store/storetest"
 )
 
-func TestSurveysDue_SoonAskAFullNodeWhileACopyIsMissing(t *testing.T) {
+func TestPollsDue_SoonAskAFullNodeWhileACopyIsMissing(t *testing.T) {
 	for name, c := range map[string]struct {
 		copies string
 		free   int64
@@ -23,15 +23,15 @@ func TestSurveysDue_SoonAskAFullNodeWhileACopyIsMissing(t *testing.T) {
 	} {
 		r, v := backedUp(t, 4, func(v *object.Volume) { v.Options, v.Size = map[string]string{"copies": c.copies}, 1000 })
 		v.Home = "elsewhere"
-		r.disks.put("a", survey{Inventory: volumerpc.Inventory{Free: c.free}, at: r.now.Add(-20 * time.Second)})
-		if got := slices.Contains(r.surveysDue(), "a"); got != c.want {
+		r.disks.put("a", nodeInventory{Inventory: volumerpc.Inventory{Free: c.free}, at: r.now.Add(-20 * time.Second)})
+		if got := slices.Contains(r.pollsDue(), "a"); got != c.want {
 			t.Errorf("%s: it is asked again: %t", name, got)
 		}
 	}
 }
 
-func TestSurveysDue_AskAFailedDiskOnceBeforeAVolumeIsCreated(t *testing.T) {
-	s, k := storetest.New(t), &keeper{disks: newDisks()}
+func TestPollsDue_AskAFailedDiskOnceBeforeAVolumeIsCreated(t *testing.T) {
+	s, k := storetest.New(t), &controller{disks: newDisks()}
 	s.Write(t, func(tx *store.Tx) { tx.Create(&object.Cluster{ID: "swarm", Format: object.CurrentFormat}) })
 	snap := s.Write(t, func(tx *store.Tx) {
 		tx.Create((&world{nodes: map[string]string{"c": "failed"}}).node("c"))
@@ -39,11 +39,11 @@ func TestSurveysDue_AskAFailedDiskOnceBeforeAVolumeIsCreated(t *testing.T) {
 	})
 	for _, answered := range []bool{false, true} {
 		if answered {
-			k.disks.put("c", survey{failed: true})
+			k.disks.put("c", nodeInventory{failed: true})
 		}
 		k.forgetAbsent(snap.Nodes.Get)
-		r := newRound(snap, k.disks, noon)
-		if asks, creates := len(r.surveysDue()) > 0, r.reconciler.mayCreate(r.byID["id"]); asks == answered || creates != answered {
+		r := newPass(snap, k.disks, noon)
+		if asks, creates := len(r.pollsDue()) > 0, r.reconciler.mayCreate(r.byID["id"]); asks == answered || creates != answered {
 			t.Errorf("the request has ended: %t; it is made: %t; the volume may be created: %t", answered, asks, creates)
 		}
 	}

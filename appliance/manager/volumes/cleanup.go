@@ -9,31 +9,31 @@ import (
 	rules "skep/store/volumes"
 )
 
-// Moves, restores and failures leave directories of a volume on nodes that no longer need them. This file decides
-// what becomes of each. It is dropped (deleted) only if it is incomplete, if a user has removed the volume, or if the
-// home, the directory that the tasks use, has its data. Otherwise it stays, or is set aside: renamed to a local
-// volume, which only a user removes.
+// Moves, restores and failures leave directories of a volume on nodes that no longer need them. This file decides what
+// becomes of each. It is dropped (deleted) only if it is incomplete, if a user has removed the volume, or if the home,
+// the directory that the tasks use, has its data. Otherwise it stays, or is set aside: renamed to a local volume, which
+// only a user removes.
 //
 // A directory has one of four roles. It is a Home, a home that was Closed to tasks for the last transfer of a move, a
-// Copy, or an Unpacked backup. It is whole unless a transfer into it was interrupted. The leader knows the directories
-// from the nodes' inventories, and v.Copies is only what the swarm's record remembers of them.
+// Copy, or an Unpacked backup. It is complete (Whole) unless a transfer into it was interrupted. The leader knows the
+// directories from the nodes' inventories, and v.Copies is only what the swarm's record remembers of them.
 //
-// A copy that is about to lose most of its files is set aside by its job instead: see carry.go.
+// A copy that is about to lose most of its files is set aside by its job instead: see movesync.go.
 
-// tidy returns what to do with the directory d of the volume v, or "" to leave it as it is. v is nil if the swarm has
-// no record of the volume.
-func (r *round) tidy(v *object.Volume, d *dir) action {
+// cleanupAction returns what to do with the directory d of the volume v, or "" to leave it as it is. v is nil if the
+// swarm has no record of the volume.
+func (p *pass) cleanupAction(v *object.Volume, d *dir) action {
 	dispensable := d.Role == volumerpc.Unpacked || !d.Whole()
 	switch {
 	case v == nil && dispensable:
 		return drop // it is an unpacked backup, which the backup target still has, or an incomplete copy
-	case v == nil && slices.ContainsFunc(r.drafts, func(o *object.Volume) bool { return r.reconciler.startedWithout(o, d) }):
+	case v == nil && slices.ContainsFunc(p.drafts, func(o *object.Volume) bool { return p.reconciler.startedWithout(o, d) }):
 		return "" // a volume of its name was started without it, and a user has to choose between their data
 	case v == nil:
 		return setAside // it is of a former swarm, or of a volume that was removed without this node
-	case v.Removing && !r.inUse(v):
+	case v.Removing && !p.inUse(v):
 		return drop // a user has asked for it
-	case v.Removing || !r.surveyed(v):
+	case v.Removing || !p.polled(v):
 		return "" // a task still has it, or not all of its nodes have said what they have
 	case d.Role == volumerpc.Unpacked:
 		restoring := v.Move != nil && v.Move.Restore != nil && v.Move.To == d.node
@@ -42,37 +42,38 @@ func (r *round) tidy(v *object.Volume, d *dir) action {
 			return ""
 		}
 		return drop // its restore was given up
-	case d.node == v.Home && r.formerDir(v) != nil:
+	case d.node == v.Home && p.formerDir(v) != nil:
 		// A user has chosen to start the volume empty on this node, and d is its earlier data there.
 		// That is kept, unless it is only half of a copy.
 		if !d.Whole() {
 			return drop
 		}
-		if r.inUse(v) {
+		if p.inUse(v) {
 			return ""
 		}
 		return setAside
 	case d.node == v.Home:
 		unusedMirror := d.Mirrored && !needsMirror(v)
-		if unusedMirror && r.confirmed(v) {
+		if unusedMirror && p.confirmed(v) {
 			// No backup or copy reads the mirror any more, and the home has all of its data.
 			return dropMirror
 		}
 		return ""
 	}
-	return r.tidyOther(v, d, rules.CopyOn(v, d.node))
+	return p.cleanupActionElsewhere(v, d, rules.CopyOn(v, d.node))
 }
 
-// tidyOther is tidy for a directory on another node than the home. c is the record's entry for that node, or nil.
-func (r *round) tidyOther(v *object.Volume, d *dir, c *object.VolumeCopy) action {
+// cleanupActionElsewhere is cleanupAction for a directory that is not on the home node. c is the record's entry for
+// that node, or nil.
+func (p *pass) cleanupActionElsewhere(v *object.Volume, d *dir, c *object.VolumeCopy) action {
 	isTarget := v.Move != nil && v.Move.To == d.node
 	isStandby := c != nil && c.Standby()
 	inService := isTarget || isStandby
-	// Two sources can say that the volume has gone on without this directory's last writes. One is the record, which a
-	// promotion marks with Ahead. The other is the standing abandoned, which comes from comparing the two disks.
-	// The standing ahead is different: the disks show such writes, but no decision to go on without them.
+	// Two sources can say that the volume has continued without this directory's last writes. One is the record, which a
+	// promotion marks with Ahead. The other is the relation abandoned, which comes from comparing the two disks. Despite
+	// its name, the relation ahead is different: the disks show such writes, but nobody has decided to give them up.
 	givenUp := c != nil && c.Ahead
-	isOrWasHome := d.Role != volumerpc.Copy // tidy has dealt with unpacked backups
+	isOrWasHome := d.Role != volumerpc.Copy // cleanupAction has dealt with unpacked backups
 	switch {
 	case !d.Whole() && d.Shrinks:
 		return setAside // the home has lost most of its files, so this interrupted copy may be all that is left of some
@@ -80,41 +81,41 @@ func (r *round) tidyOther(v *object.Volume, d *dir, c *object.VolumeCopy) action
 		return "" // the next transfer finishes it
 	case !d.Whole():
 		return drop // it is an inconsistent mix of old and new files, and no transfer will finish it
-	case !r.confirmed(v):
-		return "" // until the home is known to work, any whole directory may be the volume
+	case !p.confirmed(v):
+		return "" // until the home is known to work, any complete directory may be the only good data
 	}
-	home := r.openHome(v)
+	home := p.openHome(v)
 	isSpare := !inService && c != nil
-	switch standing := r.standingOf(v, home, d); {
-	case standing == abandoned || givenUp:
-		return setAside // a user has gone on without its writes, and may still want them
-	case standing == ahead:
-		return "" // it has writes that the home lacks, and nobody has given them up: checkHome stops the volume
+	switch relation := p.compareWithHome(v, home, d); {
+	case relation == abandoned || givenUp:
+		return setAside // a user has continued without its writes, and may still want them
+	case relation == ahead:
+		return "" // it has writes that are missing on the home, and nobody has given them up: checkHome stops the volume
 	case isOrWasHome && !formerHome(c, d):
 		return setAside // tasks have written to it, and the record does not show that a move sent all its data
-	case isSpare && r.expired(c):
+	case isSpare && p.expired(c):
 		// It is a spare copy whose writes the home has, and its time is up or its disk is full.
-		return retire(v, home, d)
+		return expiredCopyAction(v, home, d)
 	case formerHome(c, d):
 		return demote // as a copy it can be brought up to date, and cannot be mounted
 	}
 	return ""
 }
 
-// expired reports whether a copy that is no standby has been kept long enough, or its node needs the space.
-func (r *round) expired(c *object.VolumeCopy) bool {
-	return r.disks.surveys[c.Node].Full || r.reached(time.Unix(0, c.Until))
+// expired reports whether a copy that is not a standby has been kept long enough, or its node needs the space.
+func (p *pass) expired(c *object.VolumeCopy) bool {
+	return p.disks.inventories[c.Node].Full || p.reached(time.Unix(0, c.Until))
 }
 
-// retire decides whether an expired copy is deleted or set aside. The home has all of its writes, but one
-// of those may have deleted most of the files.
-func retire(v *object.Volume, home, d *dir) action {
+// expiredCopyAction decides whether an expired copy is deleted or set aside. The home has all of its writes, but one of
+// those may have deleted most of the files.
+func expiredCopyAction(v *object.Volume, home, d *dir) action {
 	if rules.OptionsOf(v).MayShrink || d.Empty {
 		return drop // the user allows the loss of files, or there are none to lose
 	}
 	if d.Lineage == "" {
-		// An earlier version of Skep made the copy, and did not count its files. Without a sign of a loss, the
-		// copy goes as it would have under that version.
+		// An older version of Skep made the copy, and did not count its files. Without a sign of a loss, the copy goes as
+		// it would have under that version.
 		return drop
 	}
 	kept := home.Files // the leader knows no names of files, so it assumes that each file of the home is one of the copy's

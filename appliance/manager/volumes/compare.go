@@ -8,41 +8,41 @@ import (
 	rules "skep/store/volumes"
 )
 
-// Besides a volume's home, the directory that its tasks use, other nodes may have directories of it: copies, and
-// former homes. Before one is overwritten or deleted, the leader must know whether it has writes that the home lacks.
-// Two things on the disks tell. The lineage is the history of a directory's data, including the points at which a
+// Besides a volume's home, the directory that its tasks use, other nodes may have directories of it: copies, and former
+// homes. Before one is overwritten or deleted, the leader must know whether it has writes that are missing on the home.
+// Two things on the disks show that. The lineage is the history of a directory's data, including the points at which a
 // user chose that data (package descent). The epoch counts the changes of home, and decides only if a lineage is
 // missing.
 
-// standing is the relation of a directory on another node to a volume's home. It decides whether that
-// directory may be replaced. DESIGN.md has the table.
-type standing int
+// relation says how a directory on another node relates to a volume's home. It decides whether that directory may be
+// replaced. DESIGN.md has the table.
+type relation int
 
 const (
-	// covered data has nothing that the home lacks. It may be brought up to date, or deleted.
-	covered standing = iota
-	// abandoned data may have writes that the home lacks, but the volume goes on with the home all the
-	// same. It is set aside: renamed, and kept for the user.
+	// covered means that the home has all of the directory's writes. It may be synced, or deleted.
+	covered relation = iota
+	// abandoned means that the directory may have writes that are missing on the home, but the volume continues with the
+	// home anyway. It is set aside: renamed, and kept for the user.
 	abandoned
-	// ahead data has writes that the home lacks, and nobody has agreed to lose them. It stays as it
-	// is, and the volume waits for a user.
+	// ahead means that the directory has writes that are missing on the home, and nobody has agreed to lose them. It
+	// stays as it is, and the volume waits for a user.
 	ahead
 )
 
-// standingOf compares d, a complete directory on another node, with the directory of the home.
-func (e *evidence) standingOf(v *object.Volume, home, d *dir) standing {
+// compareWithHome compares d, a complete directory on another node, with the directory of the home.
+func (e *evidence) compareWithHome(v *object.Volume, home, d *dir) relation {
 	if home.Lineage == "" || d.Lineage == "" {
-		return e.standingByEpoch(v, home, d)
+		return e.compareByEpoch(v, home, d)
 	}
 	nothingToLose := d.Empty && d.Epoch <= home.Epoch
 	if descent.Covers(home.Lineage, d.Lineage) || nothingToLose {
 		if d.Role == volumerpc.Home {
-			return abandoned // tasks may have written to it since its last step
+			return abandoned // tasks may have written to it since its lineage last advanced
 		}
 		return covered
 	}
-	// The directory has writes that the home lacks. It is given up only if a user has chosen the home
-	// since the two parted, and has not chosen the other later.
+	// The directory has writes that are missing on the home. It is given up only if a user has chosen the home since the
+	// two diverged, and has not chosen the directory after that.
 	homeChosenAt := descent.Choice(home.Lineage, d.Lineage)
 	otherChosenAt := descent.Choice(d.Lineage, home.Lineage)
 	// A lineage keeps only its latest branches. If the home is from a very old disk image, d may descend from the home's
@@ -56,9 +56,9 @@ func (e *evidence) standingOf(v *object.Volume, home, d *dir) standing {
 	return ahead
 }
 
-// standingByEpoch is standingOf if an earlier version of Skep has written one of the two directories, which then has
-// no lineage.
-func (e *evidence) standingByEpoch(v *object.Volume, home, d *dir) standing {
+// compareByEpoch is compareWithHome for the case that an older version of Skep has written one of the two directories,
+// which then has no lineage.
+func (e *evidence) compareByEpoch(v *object.Volume, home, d *dir) relation {
 	claimsHome := d.Role == volumerpc.Home && d.Epoch == home.Epoch
 	// d has a lineage and the home has none. Only this home can have given it to d, so the home's disk is from before it
 	// did.
@@ -91,8 +91,8 @@ func (e *evidence) openHome(v *object.Volume) *dir {
 	return d
 }
 
-// confirmed reports whether the home is healthy, has just been seen, and has been compared with its
-// copies. Only then may anything be copied from it, or be given up in its favour.
+// confirmed reports whether the home is healthy, has a valid inventory, and has been compared with its copies. Only
+// then may anything be copied from it, or be deleted because it has the data.
 func (e *evidence) confirmed(v *object.Volume) bool {
 	home := e.openHome(v)
 	compared := home != nil && !home.Unconfirmed
