@@ -197,7 +197,7 @@ func TestAddress_MovesToANodeThatWorks(t *testing.T) {
 	for _, m := range s.managers {
 		s.skep(fourth).Run("node", "update", "--label-rm", "edge", m.Name)
 	}
-	fourth.AwaitNamed(t, `(?s)address 10.77.0.200: no node has it.*m1 does not meet its constraints`)
+	fourth.AwaitNamed(t, `(?s)floating IP 10.77.0.200: no node holds it.*m1 does not meet its constraints`)
 	s.skep(fourth).Run("node", "update", "--label-add", "edge=yes", fourth.Name)
 	s.awaitHolder(fourth)
 	s.skep(fourth).Run("address", "rm", floatingAddress)
@@ -208,7 +208,7 @@ func TestAddress_MovesToANodeThatWorks(t *testing.T) {
 	last := s.without(fourth)[0]
 	s.addOwn(last, "fd77::1/64")
 	s.addOwn(s.client, "fd77::2/64")
-	if out := s.skep(fourth).Run("address", "add", "fd77::200"); !strings.Contains(out, "only "+last.Name+" can hold the address") {
+	if out := s.skep(fourth).Run("address", "add", "fd77::200"); !strings.Contains(out, "only "+last.Name+" can hold the floating IP") {
 		t.Errorf("address add: %s", out)
 	}
 	eventually(t, "the admin API answers there", func() bool {
@@ -217,7 +217,7 @@ func TestAddress_MovesToANodeThatWorks(t *testing.T) {
 	})
 	s.skep(last).Run("swarm", "leave", "--force")
 	eventually(t, "its card has no floating address", func() bool { return !s.has(last) })
-	fourth.AwaitNamed(t, "address fd77::200: no node has it")
+	fourth.AwaitNamed(t, "floating IP fd77::200: no node holds it")
 }
 
 func (s *floatingSwarm) addOwn(n *nodetest.Node, prefix string) {
@@ -238,7 +238,7 @@ func (s *floatingSwarm) refusesBadAddresses(at *nodetest.Node) {
 	s.tb.Helper()
 	for args, want := range map[string]string{
 		s.client.Addr.String():      "is in use: the machine with the MAC address 02:00:00:4d:00:01",
-		s.managers[1].Addr.String(): "is the own address of node m2",
+		s.managers[1].Addr.String(): "is node m2's own address",
 		"10.78.0.1":                 "choose one in 10.77.0.0/24",
 		floatingAddress + " --constraint node.labels.edge==yes": "meets the constraints",
 	} {

@@ -33,7 +33,7 @@ func unlockKey(docker *nodetest.CLI) string {
 // resealed waits until the node has changed its keys so many times.
 func resealed(t *testing.T, n *nodetest.Node, times int) {
 	t.Helper()
-	eventually(t, "all files sealed anew", func() bool { return strings.Count(n.Log(), "sealed all files anew") >= times })
+	eventually(t, "all files sealed anew", func() bool { return strings.Count(n.Log(), "re-encrypted all files with the new key") >= times })
 }
 
 // locked starts a node that is locked, and waits until it says so.
@@ -144,7 +144,7 @@ func TestTCP_UnlocksANodeThatShowsItsCertificate(t *testing.T) {
 	}{
 		{boss, "GET", "/_ping", "", "OK", 200},
 		{viewer, "GET", "/v1.44/info", "", "", 200},
-		{boss, "GET", "/skep/health", "", `the swarm is locked: unlock it with "docker swarm unlock"`, 503},
+		{boss, "GET", "/skep/health", "", `the swarm is locked: unlock it with 'docker swarm unlock'`, 503},
 		{boss, "GET", "/nodes", "", "Swarm is encrypted and needs to be unlocked before it can be used.", 503},
 		{viewer, "POST", "/swarm/unlock", `{"UnlockKey":"` + key + `"}`, "access denied: viewer is viewer", 403},
 		{boss, "POST", "/swarm/unlock", `{"UnlockKey":"SWMKEY-1-x"}`, "invalid key string", 400},
@@ -279,7 +279,7 @@ func TestRotation_SurvivesKills(t *testing.T) {
 			t.Errorf("cycle %d: %d configs", i, len(got))
 		}
 	}
-	const changed, done = "changed the key of the keystore", "sealed all files anew"
+	const changed, done = "changed the key that encrypts the keystore", "re-encrypted all files with the new key"
 	settled := func() bool { return strings.LastIndex(n.Log(), done) > strings.LastIndex(n.Log(), changed) }
 	eventually(t, "the node has its key", settled)
 	before := strings.Count(n.Log(), changed)

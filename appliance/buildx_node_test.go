@@ -183,8 +183,8 @@ func TestBuildx_SendsAwkwardContextsWhole(t *testing.T) {
 		w.run(`cd f; for d in $(seq 40); do mkdir $d; touch $d/a $d/b; done; docker build -q -t f . >../id; rm -r [0-9]*`, "")
 		w.run("docker build -q -t f f >id; docker run --rm f", "^Dockerfile\n$")
 
-		w.fails("echo f >ignored; ln -s ../../ignored a/app/.dockerignore; docker build a/app", ".dockerignore is a link to a missing file or one outside")
-		w.fails("mkdir e; ln -s ../c/Dockerfile e; docker build e", "Dockerfile is a link to a missing file or one outside")
+		w.fails("echo f >ignored; ln -s ../../ignored a/app/.dockerignore; docker build a/app", ".dockerignore is a symbolic link to a missing file or to a file outside")
+		w.fails("mkdir e; ln -s ../c/Dockerfile e; docker build e", "Dockerfile is a symbolic link to a missing file or to a file outside")
 	})
 }
 

@@ -44,7 +44,7 @@ func TestExternalCA_SaysWhatItLacks(t *testing.T) {
 		t.Fatal(err)
 	}
 	rotate := []string{"swarm", "ca", "--rotate", "--ca-cert", file, "--external-ca", "protocol=cfssl,url=" + url + ",cacert=" + file}
-	if out, err := docker.Try(rotate...); err == nil || !strings.Contains(out, `profile "swarm-worker" does not fit`) {
+	if out, err := docker.Try(rotate...); err == nil || !strings.Contains(out, `profile "swarm-worker" is unsuitable`) {
 		t.Fatalf("an authority that does not fit: %v\n%s", err, out)
 	}
 	misfit.Store(false)
@@ -57,13 +57,13 @@ func TestExternalCA_SaysWhatItLacks(t *testing.T) {
 	docker.Run("swarm", "leave", "--force")
 	skep.Pipe(strings.NewReader("a long passphrase"), "restore", "--passphrase-file", "-", saved)
 	misfit.Store(true)
-	if out, err := docker.Try("swarm", "ca", "--rotate"); err == nil || !strings.Contains(out, `does not fit`) {
+	if out, err := docker.Try("swarm", "ca", "--rotate"); err == nil || !strings.Contains(out, `is unsuitable`) {
 		t.Errorf("a root after one that cannot name it: %v\n%s", err, out)
 	}
 	n.Stop(t)
 	n.Start(t)
 	eventually(t, "docker info warns of the authority", func() bool {
-		return strings.Contains(docker.Run("info"), "WARNING: the external certificate authority does not issue what nodes need")
+		return strings.Contains(docker.Run("info"), "WARNING: the external CA does not issue the certificates that nodes need")
 	})
 	n.Stop(t)
 }

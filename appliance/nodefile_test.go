@@ -65,7 +65,7 @@ func TestNodeFile_AnInitThatFailsIsCorrectedByTheAPI(t *testing.T) {
 	t.Parallel()
 	n := nodetest.New(t, nodeBinary(t), "init", strings.Replace(nodetest.File, "advertise: 127.0.0.1", "advertise: eth7", 1))
 	n.Launch(t)
-	n.AwaitNamed(t, "swarm.init is not carried out: .*set swarm.advertise")
+	n.AwaitNamed(t, "cannot apply swarm.init from the node file: .*set swarm.advertise")
 	patchNodeFile(t, n.CLI(t, nodeBinary(t)), "swarm: {advertise: 127.0.0.1}")
 	n.AwaitWell(t)
 	n.Stop(t)
@@ -89,7 +89,7 @@ func BenchmarkNodeFile(b *testing.B) {
 func patchNodeFile(tb testing.TB, skep *nodetest.CLI, patch string) string {
 	tb.Helper()
 	out := string(skep.Pipe(strings.NewReader(patch+"\n"), "node-file", "apply", "--patch", "-"))
-	if !strings.Contains(out, "The change is kept") {
+	if !strings.Contains(out, "The change is confirmed") {
 		tb.Fatalf("apply %s: %s", patch, out)
 	}
 	return out

@@ -39,7 +39,7 @@ func TestNotify_PostsATestAndKeepsItsSecrets(t *testing.T) {
 	}
 	skep.Run("notify", "add", server.URL+"/sesame-gone")
 	failure, err := skep.Try("notify", "test", "json")
-	if err == nil || !strings.Contains(failure, server.URL+" answered 404 Not Found") {
+	if err == nil || !strings.Contains(failure, server.URL+" responded with 404 Not Found") {
 		t.Errorf("test of a wrong URL: %v %s", err, failure)
 	}
 	list := skep.Run("notify", "ls")

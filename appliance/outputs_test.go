@@ -130,7 +130,7 @@ func TestReleased_CommandsPrintTheSame(t *testing.T) {
 
 // offerToAccept is a line that released versions lack below a warning. differences.txt cannot have it,
 // because not every run has a warning.
-var offerToAccept = regexp.MustCompile(`(?m)^ +to accept it: skep status ack \w+\n`)
+var offerToAccept = regexp.MustCompile(`(?m)^ +to (accept|acknowledge) it: skep status ack \w+\n`)
 
 func compareOutputs(t *testing.T, r release, binary string) {
 	t.Helper()

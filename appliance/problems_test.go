@@ -25,8 +25,8 @@ func TestCertificateOf(t *testing.T) {
 	}{
 		{"new", 0, ""},
 		{"due", 70 * day, ""}, // managers have until the 76th day
-		{"forgotten", 80 * day, "no manager has replaced this node's certificate"},
-		{"ended", 91 * day, "this node's certificate ended on "},
+		{"forgotten", 80 * day, "no manager has renewed this node's certificate"},
+		{"ended", 91 * day, "this node's certificate expired on "},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			s := identity.State{Roots: root.PEM()}

@@ -30,7 +30,7 @@ func TestRestart_AfterDiskErrorsKeepsTheUnlockKey(t *testing.T) {
 		return err == nil
 	}
 	breakDisk := func() {
-		const restart = "restarts without locking"
+		const restart = "so that it stays unlocked"
 		before := strings.Count(n.Log(), restart)
 		n.Shell(t, chattr+" +i "+files)
 		change()

@@ -56,7 +56,7 @@ func TestRoom_OldReleasesGiveWayAndBuildsLeaveTheReserve(t *testing.T) {
 		writeFiles(t, project, "bundle", noise(13<<20), "version", fmt.Sprint(i), "compose.yaml", fmt.Sprintf(compose, i/2))
 		skep.Run("stack", "deploy", "--build", "--detach=false", "-c", filepath.Join(project, "compose.yaml"), "app")
 	}
-	if out := skep.Run("stack", "history", "app"); !strings.Contains(out, "No rollback can return to release 1, 2") {
+	if out := skep.Run("stack", "history", "app"); !strings.Contains(out, "Cannot roll back to release 1, 2") {
 		t.Errorf("the history is:\n%s", out)
 	}
 
@@ -156,7 +156,7 @@ func TestRoom_CacheMountsAndFailedStepsGiveWayToABuild(t *testing.T) {
 	if left := skep.Run("ps", "-a", "--filter", "label=skep.build", "--format", "{{.Names}}"); left != "mine\n" {
 		t.Errorf("of a failed step and the user's container from its image, %q are left", left)
 	}
-	if out := skep.Run("status", "--check"); !strings.Contains(out, "deleted within a day to free space") {
+	if out := skep.Run("status", "--check"); !strings.Contains(out, "in the last 24 hours to free disk space") {
 		t.Errorf("status has no note about the build cache:\n%s", out)
 	}
 	if out := skep.Run("timeline", "--kind", "deletion"); !strings.Contains(out, "deleted build cache") {

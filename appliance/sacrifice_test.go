@@ -117,7 +117,7 @@ func TestRule_WhatCanBeMadeAgainIsSacrificedFirstForDisk(t *testing.T) {
 			t.Errorf("%s: %v: %.300s", args[0], err, out)
 		}
 	}
-	if out, err := skep.Try("start", tasks[0]); err == nil || !strings.Contains(out, "only the swarm starts tasks") {
+	if out, err := skep.Try("start", tasks[0]); err == nil || !strings.Contains(out, "only the swarm can start tasks") {
 		t.Errorf("start: %v: %s", err, out)
 	}
 	eventually(t, "all logs are there", func() bool {

@@ -47,7 +47,7 @@ func TestStops_KeepAnObjectOfEveryKind(t *testing.T) {
 		{"lock and unlock", func() {
 			skep.Run("swarm", "update", "--autolock")
 			key := skep.Run("swarm", "unlock-key", "-q")
-			eventually(t, "the node has taken the key", func() bool { return strings.Contains(n.Log(), "sealed all files anew") })
+			eventually(t, "the node has taken the key", func() bool { return strings.Contains(n.Log(), "re-encrypted all files with the new key") })
 			n.Stop(t)
 			n.Launch(t)
 			eventually(t, "the node is locked", func() bool {

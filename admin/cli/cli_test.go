@@ -131,7 +131,7 @@ func TestStack_TakesWhatPeopleSave(t *testing.T) {
 		{"carriage returns", strings.ReplaceAll(text, "\n", "\r\n"), ""},
 		{"Latin-1", strings.ReplaceAll(text, "ö", "\xf6"), file + ":4:22: the byte 0xf6 is not UTF-8; save the file as UTF-8\n"},
 		{"indentation", "services:\n  web:\n    image: a\n   init: true\n", file + ":1: did not find expected key: this line or a later one is not indented like the other keys of its section\n"},
-		{"tab", strings.ReplaceAll(text, "    image", "\timage"), file + ":3: the line is indented with a tab; YAML takes only spaces\n"},
+		{"tab", strings.ReplaceAll(text, "    image", "\timage"), file + ":3: the line is indented with a tab; YAML allows only spaces\n"},
 		{"fence", "```yaml\n" + text + "```\n", ""},
 	} {
 		if err := os.WriteFile(file, []byte(tt.text), 0o644); err != nil {
@@ -414,7 +414,7 @@ web      replicated  3/3      skep/hello:latest  8080->80/tcp
 
 PROBLEMS
   node wrk1 is down: heartbeat failure
-    -> on wrk1: systemctl start skep  # or switch the machine on, or unlock the node; if it is gone for good, on a manager: skep node rm wrk1
+    -> on wrk1: systemctl start skep  # or switch the machine on, or unlock the node; if it is gone permanently, on a manager: skep node rm wrk1
   service api: 1 of 3 tasks run
     pending: no suitable node
     failed: task: non-zero exit (1)

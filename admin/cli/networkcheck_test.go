@@ -125,7 +125,7 @@ func TestRun_StatusShowsNetworks(t *testing.T) {
 			"  service web does not see its clients' IP addresses: snat on all but the first 40 published ports\n" +
 			"  on this node, this kernel has no VXLAN: no networks\n" +
 			"  on this node, load balancing uses nft because IPVS is not available: this kernel has no IPVS\n\n",
-		"  the swarm's networks are not as they should be on this node: frames: no\n" +
+		"  the swarm's networks are not set up correctly on this node: frames: no\n" +
 			"  network back is missing on this node: the network is not made yet\n" +
 			"  service web: port 8080/tcp on this node: address already in use\n",
 	} {

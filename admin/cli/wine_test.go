@@ -100,7 +100,7 @@ func TestWindows_ManagesASwarm(t *testing.T) {
 		}
 	}
 	want("--version", "skep version "+os.Getenv("VERSION"))
-	want("boot", "a node needs Linux")
+	want("boot", "a node runs only on Linux")
 	want("credentials prod --node-file swarm.yaml", "swarm.yaml has the admin section")
 	section, _ := os.ReadFile("swarm.yaml")
 	first, second := newTLSNode(t, "mgr1", string(section)), newTLSNode(t, "mgr2", string(section))

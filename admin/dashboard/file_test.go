@@ -65,7 +65,7 @@ func TestFile_DoesNotRaiseTheLevel(t *testing.T) {
 	m.found(t)
 	m.addService(t, newSpec("s_web", "s"))
 	index := m.state.Snapshot().Index
-	m.expect(t, "POST /skep/stacks/s/file", api.StackFile{Compose: "text"}, `200 OK {"Compose":"","NotKept":"files need format level 3, and the swarm has level 2`)
+	m.expect(t, "POST /skep/stacks/s/file", api.StackFile{Compose: "text"}, `200 OK {"Compose":"","NotKept":"storing files needs format level 3, and the swarm has level 2`)
 	m.expect(t, "GET /skep/stacks/s/file", nil, "skep swarm level --raise")
 	if m.state.Snapshot().Index != index {
 		t.Error("the swarm was changed")
@@ -84,7 +84,7 @@ func TestFile_FollowsItsStack(t *testing.T) {
 	m.expect(t, post, api.StackFile{}, "400")
 	m.expect(t, post, api.StackFile{Compose: "one"}, `200 OK {"Compose":""}`)
 	m.expect(t, post, api.StackFile{Compose: "two", By: "mallory"}, `200 OK {"Compose":""}`)
-	m.expect(t, post, api.StackFile{Compose: strings.Repeat("#", api.MaxStackFile+1)}, `"NotKept":"it has more than 256 KiB"`)
+	m.expect(t, post, api.StackFile{Compose: strings.Repeat("#", api.MaxStackFile+1)}, `"NotKept":"it is larger than 256 KiB"`)
 
 	m.role.Store(int64(admin.Viewer))
 	m.expect(t, post, api.StackFile{Compose: "three"}, "403")
@@ -130,5 +130,5 @@ func TestFile_ShowsVariablesOnlyToThoseWhoMayKnowThem(t *testing.T) {
 		m.expect(t, "GET /skep/stacks/s/file", nil, `",`+tt.want+"}")
 	}
 	m.role.Store(int64(admin.Operator))
-	m.expect(t, "POST /skep/stacks/s/file", api.StackFile{Compose: "other"}, "only admins replace its file")
+	m.expect(t, "POST /skep/stacks/s/file", api.StackFile{Compose: "other"}, "only admins can replace its Compose file")
 }

@@ -69,7 +69,7 @@ func TestReleases_LeadFromAFailureToTheRollback(t *testing.T) {
 	b.look("release-roll-back")
 	m.expect(b, "POST /skep/stacks/app/deploy", map[string]any{"Compose": "services: {web: {image: 'web:3', deploy: {replicas: 0}}}"}, `"Number":3`)
 	b.press("dialog .primary", "")
-	b.see("dialog .failure", "another release of stack app came first")
+	b.see("dialog .failure", "another release of stack app changed the stack first")
 	b.press("dialog button", "Cancel")
 	b.see(".release", "Release 3 succeeded")
 	b.press("[aria-label='Release 1'] button", "Roll back")

@@ -166,7 +166,7 @@ func TestBuildx_EveryOptionIsPassedOnOrRefused(t *testing.T) {
 		{option: "frontend.caps=of.a.later.buildx+forward", want: "the capability of.a.later.buildx"},
 		{option: "requestid=frontend.lint", want: "--check or --call is not supported"},
 		{option: "context:lib=oci-layout://store", want: "oci-layout:// as the context lib"},
-		{exporter: "local", want: "--output type=local is not supported by the node's builder. For all of BuildKit"},
+		{exporter: "local", want: "--output type=local is not supported by the node's builder. To get all BuildKit features"},
 	} {
 		n := asAdmin
 		if tt.operator {

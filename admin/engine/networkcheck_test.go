@@ -181,7 +181,7 @@ func TestService_NotesUnexpectedBehaviour(t *testing.T) {
 		t.Errorf("got %d %s", status, text)
 	}
 	for label, want := range map[string]string{
-		labelspec.SourceSNAT:     `"Skep":{"SourceAddress":"snat: the label skep.ingress.source says so","Unpublished":"1 of 2 published ports: the routing mesh carries tcp and udp"}`,
+		labelspec.SourceSNAT:     `"Skep":{"SourceAddress":"snat: set by the label skep.ingress.source","Unpublished":"1 of 2 published ports: the routing mesh supports only tcp and udp"}`,
 		labelspec.SourcePreserve: "",
 	} {
 		o := &object.Service{Service: swarm.Service{ID: ident.NewID(), Spec: spec(label)}}

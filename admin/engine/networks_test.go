@@ -207,7 +207,7 @@ func TestNetworks_OneGetsWhatIsLeftByOneThatWasRemoved(t *testing.T) {
 		n, _ := m.store.Snapshot().Networks.Get(id)
 		return n
 	}
-	if want := "subnet 10.9.0.0/24 overlaps with one of network front, which is being removed"; got().Problem != want {
+	if want := "subnet 10.9.0.0/24 overlaps with a subnet of network front, which is being removed"; got().Problem != want {
 		t.Errorf("it waits because %q, want %q", got().Problem, want)
 	}
 	m.store.Write(t, func(tx *store.Tx) { tx.Delete(m.store.Snapshot().Get(object.KindNetwork, old)) })
@@ -244,9 +244,9 @@ func TestNetworks_WhatCannotBeIsRefused(t *testing.T) {
 		create(`"EnableIPv6":false,"IPAM":{"Config":[{"Subnet":"fd00:8::/64"}]}`):                   {400, "subnet fd00:8::/64 needs IPv6, which is disabled for the network"},
 		create(`"Options":{"com.docker.network.driver.overlay.vxlanid_list":"7000"}`):               {400, "VXLAN ID 7000 is in use by network front"},
 		create(`"Options":{"com.docker.network.driver.overlay.vxlanid_list":"16777216"}`):           {400, `VXLAN ID "16777216" is not a number from 1 to 16777215`},
-		create(`"EnableIPv6":true,"Options":{"com.docker.network.driver.mtu":"1279"}`):              {400, `invalid MTU "1279": it is a number from 1280 to 65535`},
-		create(`"Options":{"encryptd":""}`):                                                         {400, `unknown option "encryptd" of an overlay network: there are encrypted, com.docker.network.driver.mtu and com.docker.network.driver.overlay.vxlanid_list`},
-		create(`"Options":{"com.docker.network.bridge.enable_icc":"false"}`):                        {400, `unknown option "com.docker.network.bridge.enable_icc" of an overlay network: there are encrypted, com.docker.network.driver.mtu and com.docker.network.driver.overlay.vxlanid_list`},
+		create(`"EnableIPv6":true,"Options":{"com.docker.network.driver.mtu":"1279"}`):              {400, `invalid MTU "1279": must be a number from 1280 to 65535`},
+		create(`"Options":{"encryptd":""}`):                                                         {400, `unknown option "encryptd" of an overlay network: the supported options are encrypted, com.docker.network.driver.mtu and com.docker.network.driver.overlay.vxlanid_list`},
+		create(`"Options":{"com.docker.network.bridge.enable_icc":"false"}`):                        {400, `unknown option "com.docker.network.bridge.enable_icc" of an overlay network: the supported options are encrypted, com.docker.network.driver.mtu and com.docker.network.driver.overlay.vxlanid_list`},
 		create(`"IPAM":{"Options":{"size":"24"}}`):                                                  {400, `unknown option "size" of the default IPAM driver: it has none`},
 		`{"Name":"default","Driver":"overlay"}`:                                                     {403, "operation is not permitted on predefined default network: default is a pre-defined network and cannot be created"},
 	} {

@@ -91,7 +91,7 @@ func TestRule8_DockersAPICutsAMigrationOnlyOnPurpose(t *testing.T) {
 			DesiredState: swarm.TaskStateRunning, Status: swarm.TaskStatus{State: swarm.TaskStateRunning},
 		})
 	})
-	w.change("migrate", "", "would stop halfway", func(s *swarm.ServiceSpec) { s.TaskTemplate.ContainerSpec.Image = "app:2" })
+	w.change("migrate", "", "this change would interrupt", func(s *swarm.ServiceSpec) { s.TaskTemplate.ContainerSpec.Image = "app:2" })
 	w.change("migrate", "", "", func(s *swarm.ServiceSpec) { s.TaskTemplate.ForceUpdate++ })
 }
 

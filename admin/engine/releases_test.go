@@ -273,7 +273,7 @@ func TestRollback_NamesTheWayOutOfTheOldestRelease(t *testing.T) {
 	w.release(idle("web", "2"))
 	w.request("rollback", api.RollbackRequest{})
 	w.end(object.Succeeded)
-	w.do("POST /skep/stacks/s/rollback", api.RollbackRequest{}, "is already as in release 1, and keeps no earlier one that worked")
+	w.do("POST /skep/stacks/s/rollback", api.RollbackRequest{}, "is already rolled back to release 1, and its history has no earlier release that worked")
 }
 
 func TestRollback_KeepsItsWarningsForThoseWhoFollowIt(t *testing.T) {

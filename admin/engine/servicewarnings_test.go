@@ -290,7 +290,7 @@ func TestTraps_ARollbackNamesTheDataThatItLeaves(t *testing.T) {
 	db.TaskTemplate.Placement = nil
 	w.release(db)
 	w.runHere("s_db")
-	warnsOf(t, fmt.Sprint(w.request("rollback", api.RollbackRequest{To: 1}).Warnings), "stays behind")
+	warnsOf(t, fmt.Sprint(w.request("rollback", api.RollbackRequest{To: 1}).Warnings), "the service no longer sees it")
 }
 
 func TestTraps_AnUpdateKnowsWhatTheImageDeclares(t *testing.T) {
@@ -339,7 +339,7 @@ func TestTraps_DockersStackDeployLearnsOfTwoWritersBeforeItStartsThem(t *testing
 }
 
 func TestTraps_ASecondReplicaSharesOrLacksTheData(t *testing.T) {
-	const shares = "replicas on one node"
+	const shares = "with more replicas, those on the same node"
 	w := newVolumeSwarm(t)
 	for name, tt := range map[string]struct {
 		mount mount.Mount

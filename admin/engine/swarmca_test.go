@@ -60,7 +60,7 @@ func TestSwarm_RefusesRootsThatItCannotHave(t *testing.T) {
 		{"only a key", func(c *swarm.CAConfig) { c.SigningCAKey = key }, "if a signing CA key is provided, the signing CA cert must also be provided"},
 		{"two", func(c *swarm.CAConfig) { c.SigningCACert, c.SigningCAKey = string(root.PEM())+string(other.PEM()), key }, "the desired CA certificate cannot contain multiple certificates"},
 		{"ends soon", func(c *swarm.CAConfig) { c.SigningCACert, c.SigningCAKey = string(old.PEM()), oldKey }, "CA certificate expires too soon"},
-		{"no pair", func(c *swarm.CAConfig) { c.SigningCACert, c.SigningCAKey = string(root.PEM()), otherKey }, "parse root: certificate and key are not a pair"},
+		{"no pair", func(c *swarm.CAConfig) { c.SigningCACert, c.SigningCAKey = string(root.PEM()), otherKey }, "parse root: the private key does not match the certificate"},
 		{"nobody has the key", func(c *swarm.CAConfig) { c.SigningCACert = string(root.PEM()) }, "there must be at least one valid, reachable external CA corresponding to the desired CA certificate"},
 		{"unknown protocol", func(c *swarm.CAConfig) { c.ExternalCAs = []*swarm.ExternalCA{{Protocol: "acme", URL: "https://x"}} }, "unrecognized external CA protocol: only cfssl is known"},
 		{"null", func(c *swarm.CAConfig) { c.ExternalCAs = []*swarm.ExternalCA{nil} }, "unrecognized external CA protocol: only cfssl is known"},

@@ -193,24 +193,24 @@ func TestVolumes_ServicesAreRefusedBeforeAnythingChanges(t *testing.T) {
 	first := &swarm.UpdateConfig{Order: swarm.UpdateOrderStartFirst}
 	job := swarm.ServiceMode{ReplicatedJob: &swarm.ReplicatedJob{MaxConcurrent: new(uint64(2)), TotalCompletions: new(uint64(4))}}
 	for refusal, spec := range map[string]swarm.ServiceSpec{
-		"has only backup":                withMounts("new", 1, swarmMount("data", "copys=2")),
-		"and no name":                    withMounts("new", 1, swarmMount("")),
-		"is no name":                     withMounts("new", 1, swarmMount("a/../b")),
-		"may use only":                   withMounts("new", 1, swarmMount("d-{{.Node.Hostname}}")),
-		"at most 1000":                   withMounts("new", 1001, swarmMount("d-{{.Task.Slot}}")),
-		"3 tasks of service new":         withMounts("new", 3, swarmMount("data")),
-		"slots 1 and 2":                  withMounts("new", 2, swarmMount("dd{{len .Task.Slot}}")),
-		"services db and new":            withMounts("new", 1, mount.Mount{Type: mount.TypeVolume, Source: "pg"}),
-		"with other options":             withMounts("new", 1, readOnly(swarmMount("pg", "copies=3"))),
-		"is being removed":               withMounts("new", 1, swarmMount("going")),
-		"volume move near wrk1":          withMounts("new", 1, swarmMount("far"), swarmMount("near")),
-		"volume adopt old --node node1":  withMounts("new", 1, swarmMount("old")),
-		"no secret offsite":              withMounts("new", 1, swarmMount("data", "backup=offsite")),
-		"the global service":             with(func(s *swarm.ServiceSpec) { s.Mode = swarm.ServiceMode{Global: &swarm.GlobalService{}} }),
-		"2 tasks of service new":         with(func(s *swarm.ServiceSpec) { s.Mode = job }),
-		"with the order start-first":     with(func(s *swarm.ServiceSpec) { s.UpdateConfig = first }),
-		"start-first, two tasks":         with(func(s *swarm.ServiceSpec) { s.RollbackConfig = first }),
-		"2 tasks of service db would wr": withMounts("db", 2, swarmMount("pg", "copies=2")),
+		"supports only backup":              withMounts("new", 1, swarmMount("data", "copys=2")),
+		"so it must have a name":            withMounts("new", 1, swarmMount("")),
+		"is not a valid name":               withMounts("new", 1, swarmMount("a/../b")),
+		"may use only":                      withMounts("new", 1, swarmMount("d-{{.Node.Hostname}}")),
+		"at most 1000":                      withMounts("new", 1001, swarmMount("d-{{.Task.Slot}}")),
+		"3 tasks of service new":            withMounts("new", 3, swarmMount("data")),
+		"slots 1 and 2":                     withMounts("new", 2, swarmMount("dd{{len .Task.Slot}}")),
+		"services db and new":               withMounts("new", 1, mount.Mount{Type: mount.TypeVolume, Source: "pg"}),
+		"with different options":            withMounts("new", 1, readOnly(swarmMount("pg", "copies=3"))),
+		"is being removed":                  withMounts("new", 1, swarmMount("going")),
+		"volume move near wrk1":             withMounts("new", 1, swarmMount("far"), swarmMount("near")),
+		"volume adopt old --node node1":     withMounts("new", 1, swarmMount("old")),
+		"no secret offsite":                 withMounts("new", 1, swarmMount("data", "backup=offsite")),
+		"the global service":                with(func(s *swarm.ServiceSpec) { s.Mode = swarm.ServiceMode{Global: &swarm.GlobalService{}} }),
+		"2 tasks of service new":            with(func(s *swarm.ServiceSpec) { s.Mode = job }),
+		"with the update order start-first": with(func(s *swarm.ServiceSpec) { s.UpdateConfig = first }),
+		"start-first, two tasks":            with(func(s *swarm.ServiceSpec) { s.RollbackConfig = first }),
+		"2 tasks of service db would wr":    withMounts("db", 2, swarmMount("pg", "copies=2")),
 	} {
 		w.put(spec, refusal)
 	}
@@ -436,7 +436,7 @@ func TestVolumes_KeepOptionsThatNoMountNamed(t *testing.T) {
 	w.wantOptions("pg", "backup=offsite")
 	change("", "backup=offsite")
 	w.do("POST /skep/volumes/pg/update", `{"Set":{"keep":"3"}}`, "")
-	if reply := change("&rollback=previous"); !strings.Contains(reply, "the backups of volume pg end, and with them those of the swarm") {
+	if reply := change("&rollback=previous"); !strings.Contains(reply, "the backups of volume pg stop, and so do the backups of the swarm's state") {
 		t.Errorf("the backups end, and the reply is %s", reply)
 	}
 	w.wantOptions("pg")
@@ -458,12 +458,12 @@ func TestVolumes_AreSharedByTheServicesOfOneFile(t *testing.T) {
 	if reply := w.do("POST /services/create", service("db", ""), ""); !strings.Contains(reply, "is updated stop-first") {
 		t.Errorf("the reply is %s", reply)
 	}
-	w.put(service("renamed", "[]"), "no Compose file gives it to both")
+	w.put(service("renamed", "[]"), "no Compose file mounts it in both")
 	w.put(service("db", "[]"), "")
 	w.wantOptions("pg")
 	w.put(service("jobs", `["db"]`), "")
 	w.wantOptions("pg", "shared=true")
-	w.put(service("stranger", ""), "no Compose file gives it to both")
+	w.put(service("stranger", ""), "no Compose file mounts it in both")
 	w.put(service("renamed", `["jobs"]`), "services db and renamed would both write")
 	w.put(service("db", "wrong"), "is not of the form")
 

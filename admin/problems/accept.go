@@ -120,14 +120,14 @@ func Acceptances(f Facts, all []Problem) []Accepted {
 func Accept(stored []object.Acceptance, all []Problem, req AcceptRequest, user string, now time.Time) ([]object.Acceptance, Accepted, error) {
 	const longest = 10 * 365 * 24 * time.Hour
 	if req.For < 0 || req.For > longest {
-		return nil, Accepted{}, errkind.Errorf(errdefs.ErrInvalidArgument, "cannot accept a problem for %v: want a time of up to ten years", req.For)
+		return nil, Accepted{}, errkind.Errorf(errdefs.ErrInvalidArgument, "cannot acknowledge a problem for %v: the duration must be between zero and ten years", req.For)
 	}
 	p, err := pick(all, req.Problem, func(p Problem) (string, Kind) { return p.ID, p.Kind })
 	if err != nil {
 		return nil, Accepted{}, err
 	}
 	if p.Severity == Critical {
-		return nil, Accepted{}, errkind.Errorf(errdefs.ErrConflict, "problem %s is critical, and only warnings can be accepted: %s", p.ID, p.What)
+		return nil, Accepted{}, errkind.Errorf(errdefs.ErrConflict, "problem %s is critical, and only warnings can be acknowledged: %s", p.ID, p.What)
 	}
 	a := object.Acceptance{
 		Key: p.Key(), Kind: string(p.Kind), What: Shorten([]Problem{p})[0].What, Node: p.Node,
@@ -145,7 +145,7 @@ func Accept(stored []object.Acceptance, all []Problem, req AcceptRequest, user s
 		})
 	}
 	if len(next) >= maxAcceptances {
-		return nil, Accepted{}, errkind.Errorf(errdefs.ErrConflict, "the swarm has %d accepted problems, and that is the limit: undo one with skep status unack", maxAcceptances)
+		return nil, Accepted{}, errkind.Errorf(errdefs.ErrConflict, "the swarm has reached the limit of %d acknowledged problems; undo one with 'skep status unack'", maxAcceptances)
 	}
 	return append(next, a), shown(a), nil
 }
@@ -155,7 +155,7 @@ func Accept(stored []object.Acceptance, all []Problem, req AcceptRequest, user s
 func Unaccept(stored []object.Acceptance, inForce []Accepted, name string) ([]object.Acceptance, Accepted, error) {
 	a, err := pick(inForce, name, func(a Accepted) (string, Kind) { return a.ID, a.Kind })
 	if errdefs.IsNotFound(err) {
-		err = errkind.Errorf(errdefs.ErrNotFound, "no accepted problem has the ID or kind %q: skep status ack --list shows them", name)
+		err = errkind.Errorf(errdefs.ErrNotFound, "no acknowledged problem has the ID or kind %q; run 'skep status ack --list' to list them", name)
 	}
 	if err != nil {
 		return nil, a, err
@@ -174,9 +174,9 @@ func pick[T any](all []T, name string, namesOf func(T) (id string, kind Kind)) (
 	}
 	switch len(ids) {
 	case 0:
-		return found, errkind.Errorf(errdefs.ErrNotFound, "no problem has the ID or kind %q: skep status shows the ID of each warning", name)
+		return found, errkind.Errorf(errdefs.ErrNotFound, "no problem has the ID or kind %q; 'skep status' shows the ID of each warning", name)
 	case 1:
 		return found, nil
 	}
-	return found, errkind.Errorf(errdefs.ErrInvalidArgument, "%d problems are of the kind %s: name one by its ID (%s)", len(ids), name, strings.Join(ids, ", "))
+	return found, errkind.Errorf(errdefs.ErrInvalidArgument, "%d problems are of the kind %s: specify one by its ID (%s)", len(ids), name, strings.Join(ids, ", "))
 }

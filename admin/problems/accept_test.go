@@ -80,10 +80,10 @@ func TestAccept_RefusesWhatIsCriticalOrUnclear(t *testing.T) {
 	f.Machine.Cgroups = "none"
 	f.Machine.Strays = []string{"/a", "/b"}
 	for want, req := range map[string]problems.AcceptRequest{
-		"is critical":        {Problem: "no-cgroups"},
-		"name one by its ID": {Problem: "stray-files"},
-		"no problem has":     {Problem: ""},
-		"want a time":        {Problem: "stray-files", For: -1},
+		"is critical":           {Problem: "no-cgroups"},
+		"specify one by its ID": {Problem: "stray-files"},
+		"no problem has":        {Problem: ""},
+		"the duration must be":  {Problem: "stray-files", For: -1},
 	} {
 		if _, _, err := problems.Accept(nil, problems.All(f), req, "ann", f.Now); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %q", err, want)

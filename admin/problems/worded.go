@@ -63,7 +63,7 @@ var (
 	// absence matches the texts about a node that is away. They alternate while the problem stays the same.
 	absence = regexp.MustCompile(`^(?:node|manager) (\S+) is (?:down|unknown|disconnected|unreachable)(?:: |$)`)
 	// lack matches the texts about a failing service, after masking. They alternate too.
-	lack = regexp.MustCompile(`^(# of # tasks run|its tasks end and are started again|it runs on no node)`)
+	lack = regexp.MustCompile(`^(# of # tasks run|its tasks end and are started again|its tasks exit and are restarted|it runs on no node)`)
 )
 
 // WordsKey is the key that a version without kinds gives a problem. It is a hash of the text, without the parts that

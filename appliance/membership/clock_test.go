@@ -41,7 +41,7 @@ func TestJoin_SaysThatAClockIsWrong(t *testing.T) {
 		}
 	}()
 	err = w1.Join(t.Context(), swarm.JoinRequest{JoinToken: join.New(s.Root.Cert.Raw).Text(), RemoteAddrs: []string{l.Addr().String()}})
-	if err == nil || !strings.Contains(err.Error(), "off or more, set it and try again") || strings.Contains(err.Error(), "Timeout was reached") {
+	if err == nil || !strings.Contains(err.Error(), "; correct it and try again") || strings.Contains(err.Error(), "Timeout was reached") {
 		t.Errorf("got %v", err)
 	}
 	if st := w1.Info(t.Context()).LocalNodeState; st != swarm.LocalNodeStateInactive {

@@ -376,7 +376,7 @@ func TestSwarm_IsRecoveredByForce(t *testing.T) {
 	m1.start()
 	m2.start()
 	w.until("who comes back is told what to do", func() bool {
-		return strings.Contains(m1.Info(t.Context()).Error, `run "docker swarm leave --force" on it and let it join again`)
+		return strings.Contains(m1.Info(t.Context()).Error, `run 'docker swarm leave --force' on it, then join it to the swarm again`)
 	})
 	m3.edit("w1", func(n *object.Node) { n.Spec.Availability = swarm.NodeAvailabilityPause })
 	if err := m1.Leave(t.Context(), true); err != nil {

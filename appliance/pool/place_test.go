@@ -95,7 +95,7 @@ func TestPlace_ChoosesOrExplains(t *testing.T) {
 		{host: `"Binds":["data:/d"]`, want: "on c"},
 		{platform: "linux/amd64", want: "on a"},
 		{platform: "linux/arm64", want: "unsupported platform on 3 nodes"},
-		{env: "constraint:zone=a", want: "invalid constraint:zone=a: want KEY==VALUE"},
+		{env: "constraint:zone=a", want: "invalid constraint:zone=a: expected KEY==VALUE"},
 		{env: "affinity:image==/(/", want: "invalid affinity:image==/(/: error parsing regexp"},
 		{env: "reschedule:always", want: "want on-node-failure or off"},
 	} {

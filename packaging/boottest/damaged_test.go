@@ -39,7 +39,7 @@ func TestImage_WithDamagedDataRepairsItOrWaits(t *testing.T) {
 	// Both superblocks are gone, so the partition looks as if it had never been formatted.
 	tool(t, "", "dd", "if=/dev/zero", "of="+disk, "bs=1M", "seek=274", "count=130", "conv=notrunc")
 	m = start(t, dir, "damaged", args...)
-	m.until("is damaged.*neither founds nor joins", o.skep("status"))
+	m.until("is damaged.*will not create or join a swarm", o.skep("status"))
 	m.once("^inactive", o.skep("info", "--format", "{{.Swarm.LocalNodeState}}"))
 	if out, err := o.skep("swarm", "init")(t.Context()); err == nil {
 		t.Errorf("it founded a swarm in memory: %s", out)

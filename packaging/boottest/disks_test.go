@@ -62,7 +62,7 @@ func TestImage_KeepsNamelessDisksApart(t *testing.T) {
 	m.powerOff()
 
 	m = start(t, dir, "missing", with("b")...)
-	m.until("(?s)vda is the disk of /mnt/b.*/mnt/a is empty and read-only", o.skep("status"))
+	m.until("(?s)vda is now the disk for /mnt/b.*/mnt/a is empty and read-only", o.skep("status"))
 	m.powerOff()
 }
 
@@ -89,7 +89,7 @@ func TestImage_SurvivesRepartitioning(t *testing.T) {
 	boot := func(name, key string) (node string) {
 		m := start(t, dir, name, append(userNetwork(api), "-drive", "if=virtio,format=raw,file="+disk)...)
 		m.until("skep os unlock", o.skep("status"))
-		m.once("is open", o.typing(key, "os", "unlock"))
+		m.once("is unlocked", o.typing(key, "os", "unlock"))
 		m.until("Ready +Active +Leader", o.skep("node", "ls"))
 		node = m.until(".", o.skep("node", "ls", "-q"))
 		m.powerOff()

@@ -123,7 +123,7 @@ func TestImage_TellsOfACrash(t *testing.T) {
 	m := start(t, dir, "crashed", append(
 		firmwares[1].arguments(t), "-device", "i6300esb", "-drive", "if=none,id=d,format=raw,file="+disk, "-device", "virtio-blk-pci,drive=d",
 		"-netdev", fmt.Sprintf("user,id=u,restrict=on,hostfwd=tcp:127.0.0.1:%d-:2376", api), "-device", "virtio-net-pci,netdev=u,romfile=")...)
-	m.until("watchdog: restarts the machine if it hangs", o.skep("os", "logs", "kernel"))
+	m.until("watchdog: enabled; it reboots the machine if it hangs", o.skep("os", "logs", "kernel"))
 	nodetest.BusyboxArchive(t, dir+"/busybox.tar")
 	m.once("busybox", o.skep("load", "-i", dir+"/busybox.tar"))
 	m.once("", o.skep("run", "-d", "-v", "/proc:/host", "busybox", "sh", "-c", "sleep 3; echo 0 >/host/sys/kernel/panic; echo c >/host/sysrq-trigger"))

@@ -48,7 +48,7 @@ func TestImage_LocksOnlyAtABoot(t *testing.T) {
 		"-netdev", fmt.Sprintf("user,id=u,restrict=on,hostfwd=tcp:127.0.0.1:%d-:2376", api), "-device", "virtio-net-pci,netdev=u,romfile=")
 	m := start(t, dir, "first", hardware...)
 	key := m.until("SWMKEY", o.skep("swarm", "unlock-key", "-q"))
-	m.once("(?s)restart.*The change is kept", o.typing("log: {format: json}", "node-file", "apply", "--patch", "-"))
+	m.once("(?s)restart.*The change is confirmed", o.typing("log: {format: json}", "node-file", "apply", "--patch", "-"))
 	m.until("Ready +Active +Leader", o.skep("node", "ls"))
 	m.powerOff()
 

@@ -35,14 +35,14 @@ func TestImage_RefusesABootThatWouldFail(t *testing.T) {
 	m.until("B +next +runs\n", o.skep("os", "status"))
 	const reason = "has files on the disk with /dev/vdb"
 	m.once(reason, failing(o.typing("disks:", "node-file", "apply", "--patch", "-")))
-	m.once("is kept", o.typing("disks:", "node-file", "apply", "--patch", "--force", "-"))
-	m.until("would not come back .*"+reason, o.skep("status"))
+	m.once("is confirmed", o.typing("disks:", "node-file", "apply", "--patch", "--force", "-"))
+	m.until("would not return to its swarm .*"+reason, o.skep("status"))
 	m.once(reason, failing(o.skep("os", "reboot")))
 	m.once("data:\n.*"+reason, failing(o.skep("os", "update", "--detach", update)))
 	m.once("", o.skep("os", "reboot", "--force"))
 	m.until("waiting for its data at /d", o.skep("service", "ps", "--no-trunc", "db"))
 
-	m.once("is kept", o.typing(disks, "node-file", "apply", "--patch", "-"))
+	m.once("is confirmed", o.typing(disks, "node-file", "apply", "--patch", "-"))
 	m.once("", o.skep("os", "reboot"))
 	m.until("^kept\n$", o.skep("exec", "db", "cat", "/d/row"))
 	m.powerOff()

@@ -34,7 +34,7 @@ func TestNodeAdd_InstallsAnEmulatedDebian(t *testing.T) {
 	// The laptop's terminal answers y, and port 23 has this test's shell.
 	m.once("", m.shell("echo alice:y | chpasswd && ufw limit ssh && ufw allow 23 && ufw --force enable"))
 	const add = "skep node add --timeout 2m ssh://alice@debian"
-	m.once("(?s)password for alice.*UDP port 4789 do not pass.*on debian: ufw allow from "+manager.Addr.String(), failing(typed(add)))
+	m.once("(?s)password for alice.*UDP port 4789 do not get through.*on debian: ufw allow from "+manager.Addr.String(), failing(typed(add)))
 	m.once("1 manager and 1 worker", typed(add+" --open-firewall"))
 	laptop.Laptop("skep service create -d --constraint node.hostname==debian -l skep.http.host=site.test -l skep.http.port=80 -l skep.http.tls=off skep/hello")
 	m.serves("hostname: (?s:.*)")

@@ -50,7 +50,7 @@ func TestImage_ObeysItsOperator(t *testing.T) {
 		t.Errorf("the node is %s after a restart; it was %s", again, node)
 	}
 	keepsAll(m, "a restart")
-	m.until("(?s)began to lead.*began to lead", o.skep("os", "logs"))
+	m.until("(?s)became the leader.*became the leader", o.skep("os", "logs"))
 	m.once("", o.skep("os", "reset", "--force"))
 	m.starts(starts + 2)
 	if again := m.until(".", o.skep("node", "ls", "-q")); again == node {

@@ -43,8 +43,8 @@ disks:
 	}
 	m := start(t, dir, "first", with(userData)...)
 	m.until("skep os unlock", o.skep("status"))
-	m.once("want at least 12", failing(o.typing("short", "os", "unlock")))
-	m.once("is open", o.typing(key+"\n", "os", "unlock"))
+	m.once("must have at least 12", failing(o.typing("short", "os", "unlock")))
+	m.once("is unlocked", o.typing(key+"\n", "os", "unlock"))
 	m.until("cloud1 +Ready +Active +Leader", o.skep("node", "ls"))
 	m.once(`(?s)new +ext4 +skep-disk +/var/lib/skep/volumes.*used +unknown`, o.skep("os", "disks"))
 	m.once("(?s)used.*/mnt/used is empty and read-only", o.skep("status"))
@@ -56,7 +56,7 @@ disks:
 	const ask = "timeout 3 wget -qO- http://10.0.2.100/hetzner/v1/metadata || echo kept out"
 	m.once(`(?s)^1048576\nunlimited\n1048576\n1\n.*\[madvise\].*kept out`, o.skep("run", "--rm", "-v", "db:/db", "-v", "/srv/site:/site", "busybox", "sh", "-c", limits+"; echo rows >/db/f; echo page >/site/f; "+ask))
 	m.once("^1234\nlive\n", o.skep("os", "debug", "busybox", "cat", "/proc/sys/net/core/somaxconn", "/sys/module/wireguard/initstate"))
-	m.once("The change is kept", o.typing("metadata: {containers: true}", "node-file", "apply", "--patch", "-"))
+	m.once("The change is confirmed", o.typing("metadata: {containers: true}", "node-file", "apply", "--patch", "-"))
 	m.once("", o.skep("os", "report", "-o", dir+"/report.tar.gz"))
 	if all := tool(t, dir, "tar", "xOf", "report.tar.gz"); !strings.Contains(all, "skep.metadata=") || strings.Contains(all, "PRIVATE KEY-----\n") {
 		t.Error("the report lacks the kernel's log, or has a key")
@@ -66,8 +66,8 @@ disks:
 
 	// A change of the user-data does not undo the one through the API.
 	m = start(t, dir, "second", with(strings.Replace(userData, "1234", "2345", 1))...)
-	m.until("the key does not open the data partition", failing(o.typing("another long key", "os", "unlock")))
-	m.once("is open", o.typing(key, "os", "unlock"))
+	m.until("wrong key for the data partition", failing(o.typing("another long key", "os", "unlock")))
+	m.once("is unlocked", o.typing(key, "os", "unlock"))
 	m.until("cloud1 +Ready +Active +Leader", o.skep("node", "ls"))
 	m.once("^rows\npage\nhostname: cloud1", o.skep("run", "--rm", "-v", "db:/db", "-v", "/srv/site:/site", "busybox", "sh", "-c", "cat /db/f /site/f; "+ask))
 	// A full disk is repaired from a container.

@@ -42,7 +42,7 @@ func TestImage_ThreeMachinesAreASwarm(t *testing.T) {
 	takesAWrongAddressBack(t, vm3)
 
 	vm1.once("SWMKEY", vm1.skep("swarm", "update", "--autolock"))
-	vm1.until("kept the unlock key", vm1.skep("os", "logs"))
+	vm1.until("saved the unlock key", vm1.skep("os", "logs"))
 	vm1.well(vm1.skep("status"))
 	updateAll(t, r, vm1.until("SWMKEY", vm1.skep("swarm", "unlock-key", "-q")))
 	vm1.until("3/3", vm1.skep("service", "ls"))
@@ -115,13 +115,13 @@ func takesAWrongAddressBack(t *testing.T, m *racked) {
     - {match: {name: eth0}, addresses: [192.0.2.9/24]}
     - {match: {name: eth1}, addresses: [10.50.0.%d/24], mtu: 1400}
 `, m.number)
-	m.once("no card eth7; it has eth0", failing(m.typing(strings.Replace(patch, "eth0", "eth7", 1), "node-file", "apply", "--patch", "-")))
-	m.once(`(?s)\+.*192\.0\.2\.9.*took the change back: nobody confirmed`, failing(m.typing(patch, "node-file", "apply", "--patch", "--trial", "20s", "-")))
+	m.once("no network interface eth7; it has eth0", failing(m.typing(strings.Replace(patch, "eth0", "eth7", 1), "node-file", "apply", "--patch", "-")))
+	m.once(`(?s)\+.*192\.0\.2\.9.*rolled the change back: it was not confirmed`, failing(m.typing(patch, "node-file", "apply", "--patch", "--trial", "20s", "-")))
 	if file := m.until("join:", m.skep("node-file", "get")); strings.Contains(file, "192.0.2.9") || strings.Contains(file, "SWMTKN-1-") {
 		t.Errorf("the node file has the wrong address, or shows the token:\n%s", file)
 	}
 	m.once("^"+tasks+"$", m.skep("ps", "-q"))
-	m.once("The change is kept", m.typing("swarm: {labels: {rack: b}}", "node-file", "apply", "--patch", "-"))
+	m.once("The change is confirmed", m.typing("swarm: {labels: {rack: b}}", "node-file", "apply", "--patch", "-"))
 }
 
 // timeDrains logs how long each node is drained, as far as the manager that is asked

@@ -64,7 +64,7 @@ func TestImage_KeepsWhatIsHealthyAndStartsAfterAnyPowerCut(t *testing.T) {
 	cuts := []cut{
 		{"Verified", time.Second},             // while the slot is written
 		{"", 3 * time.Second},                 // while the update is sent
-		{"Wrote it", 3 * time.Second},         // while the machine shuts down
+		{"Wrote the update", 3 * time.Second}, // while the machine shuts down
 		{"Restarting with", 20 * time.Second}, // up to the middle of the next start
 	}
 	if testing.Short() {

@@ -224,7 +224,7 @@ func TestVsock_UnlocksALockedNode(t *testing.T) {
 	if out, err := docker(root, "", "node", "ls"); err != nil || !strings.Contains(out, "Leader") {
 		t.Errorf("node ls: %v %s", err, out)
 	}
-	if out, err := docker(root, "swarm: {labels: {by: vsock}}", "node-file", "apply", "--patch", "-"); err != nil || !strings.Contains(out, "The change is kept") {
+	if out, err := docker(root, "swarm: {labels: {by: vsock}}", "node-file", "apply", "--patch", "-"); err != nil || !strings.Contains(out, "The change is confirmed") {
 		t.Errorf("node-file apply: %v %s", err, out)
 	}
 	if out, err := docker(user, "", "node-file", "get"); err == nil {

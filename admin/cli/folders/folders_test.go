@@ -151,7 +151,7 @@ func TestRule6_EditsArriveOrAreNamed(t *testing.T) {
 		"edited":                   {change: merges(filetree.Change{Place: one}), edited: true, restarts: true, want: "which gets your changes: 1.sql"},
 		"in conflict":              {change: merges(filetree.Change{Conflicts: one}), edited: true, want: "changes to ./init are not deployed, because tasks have changed the same files: 1.sql"},
 		"ignored":                  {change: merges(filetree.Change{LeftOut: one}), edited: true, want: "match .gitignore are not uploaded: 1.sql"},
-		"ignored code":             {change: merges(filetree.Change{LeftOut: one, Stale: one}), edited: true, want: "stay as they were: 1.sql"},
+		"ignored code":             {change: merges(filetree.Change{LeftOut: one, Stale: one}), edited: true, want: "were not updated: 1.sql"},
 		"removed":                  {change: merges(filetree.Change{Remove: one}), edited: true, restarts: true, want: "removed: 1.sql"},
 		"spared":                   {change: merges(filetree.Change{Spared: one}), edited: true, want: "because its tasks may need them: 1.sql"},
 		"1.1.0 merges":             {change: unguarded(filetree.Change{Place: one}), edited: true, restarts: true, want: "which gets your changes: 1.sql"},

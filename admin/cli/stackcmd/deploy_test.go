@@ -21,7 +21,7 @@ func TestShow_DoesNotAskForTheDeployThatIsRunning(t *testing.T) {
 		t.Fatal(err)
 	}
 	waitsFor := func(service, volume string) api.ReleaseService {
-		state := "pending: volume " + volume + " waits for the files of its folder: if no skep stack deploy is copying them, run it again"
+		state := "pending: volume " + volume + " waits for the files of its directory: if 'skep stack deploy' is not uploading them now, run it again"
 		return api.ReleaseService{Name: service, Action: object.StepCreate, Sent: true, State: state}
 	}
 	f := &follower{docker: docker, fills: []string{"s_own"}}

@@ -20,7 +20,7 @@ func (s *largeSwarm) measureLeaderChange() {
 			return err == nil
 		})
 	})
-	if !strings.Contains(s.leader.Log(), "began to lead") {
+	if !strings.Contains(s.leader.Log(), "became the leader") {
 		s.use(s.machines.Node(s.b, "m3"))
 	}
 	s.time("sessions", func() {

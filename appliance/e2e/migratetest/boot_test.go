@@ -65,9 +65,9 @@ func TestBoot_WithIptablesLegacy(t *testing.T) {
 	r.formSkep(initSkep)
 
 	r.refused("skep migrate move site", "nothing was stopped")
-	said := r.refused("skep migrate plan", "last through a boot")
+	said := r.refused("skep migrate plan", "persist after a reboot")
 	for _, n := range r.machines {
-		advice := regexp.MustCompile(`cannot: +on ` + n.Name + `, .*let them pass: (.*)`).FindStringSubmatch(said)
+		advice := regexp.MustCompile(`cannot: +on ` + n.Name + `, .*to allow that traffic[^:]*, run: (.*)`).FindStringSubmatch(said)
 		if advice == nil {
 			t.Fatalf("plan has no command for %s", n.Name)
 		}

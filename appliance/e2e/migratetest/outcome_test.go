@@ -30,17 +30,17 @@ func TestOutcome_ADeadPortOnOneMachineEndsTheMove(t *testing.T) {
 	r.run(r.manager, `docker service update -q --no-resolve-image --args "sh -c 'echo >>/pages/starts; exec httpd -f -h /pages'" site_web`)
 	r.refused("skep migrate move --timeout 15s site",
 		"port 8080 of site_web, on mgr1: no answer", "written to volume site_pages, so Skep has the newest data", "skep migrate back site")
-	r.manager.AwaitNamed(t, "the migration of site is half done")
-	r.refused("skep migrate move --unchecked nothing site", "want a stack or service of site")
+	r.manager.AwaitNamed(t, "the migration of site is unfinished")
+	r.refused("skep migrate move --unchecked nothing site", "expected a stack or service that is part of site")
 	r.run(r.manager, "skep migrate move --unchecked site_web site")
-	if status := r.run(r.manager, "skep status || :"); strings.Contains(status, "half done") {
+	if status := r.run(r.manager, "skep status || :"); strings.Contains(status, "is unfinished") {
 		t.Error("the move has ended, and its notice has not")
 	}
 
 	r.run(r.manager, "skep service update -q -d --env-add A=1 site_worker")
 	r.run(r.manager, "skep service create -q -d --init --name cache --network site_default --mount src=cache,dst=/c "+r.image()+" sleep 1d")
 	r.has(r.run(r.manager, "skep migrate back site"),
-		"service site_worker returns without the changes to its environment\n", "service cache stays in Skep with the data in cache")
+		"service site_worker moves back without the changes to its environment\n", "service cache stays in Skep with the data in cache")
 	r.awaitSite("docker")
 	r.run(r.manager, `[ "$(wc -l <$(docker volume inspect -f {{.Mountpoint}} site_pages)/starts)" = 3 ]`)
 }
@@ -55,7 +55,7 @@ func TestOutcome_PlanAndFinishLookAtWhatIsThere(t *testing.T) {
 	r.run(r.manager, "for v in rows old; do echo 1 >$(docker volume inspect -f {{.Mountpoint}} $(docker volume create $v))/file; done")
 	r.run(r.manager, "docker run -d --init --name proxy --network shared "+r.image()+" sleep 1d; docker pause $(docker ps -q -f name=^app)")
 	r.refused("skep migrate plan", // without a swarm of Skep
-		"idle is scaled to 0", "container proxy on mgr1 is of no service", "app:/files is the path", "--leave proxy", "is paused", "--start app")
+		"idle is scaled to 0", "container proxy on mgr1 is not part of a service", "app:/files is the path", "--leave proxy", "is paused", "--start app")
 
 	r.formSkep(initSkep)
 	r.refused("skep migrate move app", "nothing was stopped", "--leave proxy", "--start app")

@@ -29,9 +29,9 @@ func TestRemote_TheManualMovesAStackToOtherMachines(t *testing.T) {
 	fresh := r.formElsewhere("new1", "new2")
 	s.other.Store(fresh[1])
 	r.run(r.manager, fmt.Sprintf("docker context create mgr1 --docker host=unix://%s/docker.sock", old[0].Dir))
-	r.refused("skep migrate plan --from mgr1 --node mgr1=new1", "no node takes over from wrk1")
+	r.refused("skep migrate plan --from mgr1 --node mgr1=new1", "no Skep node is set to replace wrk1")
 	r.refused("skep migrate move --from mgr1 --node mgr1=new1,wrk1=new2 shop", "docker context create wrk1")
-	r.refused("skep migrate plan --from mgr1 --node mgr1=new1,wrk1=new2 --via wrk1=mgr1", "context mgr1 leads to")
+	r.refused("skep migrate plan --from mgr1 --node mgr1=new1,wrk1=new2 --via wrk1=mgr1", "context mgr1 points to")
 	// In place of ssh, a script runs what that would run on wrk1.
 	must(t, os.WriteFile(filepath.Join(r.dir, "ssh"), []byte("#!/bin/sh\nexec docker -H unix://"+old[1].Dir+"/docker.sock system dial-stdio\n"), 0o700))
 	r.run(r.manager, page.Take(remoteSection))
@@ -55,7 +55,7 @@ func TestRemote_TheManualMovesAStackToOtherMachines(t *testing.T) {
 	s.verify(3)
 	treetest.Equal(t, filepath.Join(r.run(old[1], "docker volume inspect -f {{.Mountpoint}} $(docker volume ls -q | grep shop_log.before-)"), "tree"), tree+"2")
 
-	if strings.Contains(r.run(r.manager, move), "taking Docker's copy") {
+	if strings.Contains(r.run(r.manager, move), "copying the image from Docker instead") {
 		t.Error("the registry login was lost on the way")
 	}
 	r.use(fresh)
@@ -77,10 +77,10 @@ func (s *shop) tryObstacles(move string, from, to *nodetest.Node) {
 	s.tb.Helper()
 	s.killedAt(move, func(line string) bool { return strings.HasPrefix(line, "Waiting for Docker's") })
 	s.run(from, "docker run -d --name shell --network none -v shop_pg:/mnt "+s.registry+"/agent:1 sleep 1d")
-	s.refused(move, "Docker's container shell has volume shop_pg")
+	s.refused(move, "Docker's container shell is using volume shop_pg")
 	s.run(from, "docker rm -f shell")
 	s.eventually(s.machines[0], `[ -z "$(docker ps -q -f name=shop_)" ]`)
-	s.refused(move+" --via wrk1=unix://"+s.dir+"/none.sock --timeout 5s", "does not answer on wrk1")
+	s.refused(move+" --via wrk1=unix://"+s.dir+"/none.sock --timeout 5s", "does not respond on wrk1")
 
 	s.run(to, "skep volume create shop_pg")
 	s.refused(move, "this node has a volume of that name already")

@@ -23,8 +23,8 @@ func TestWalk_TheManualMovesAStackAndLosesNoRow(t *testing.T) {
 
 	move := page.Take("migrate move")
 	r.killedAt(move, func(line string) bool { return strings.HasPrefix(line, "Copying the last") })
-	r.refused("skep migrate finish", "first run skep migrate move shop")
-	r.has(r.run(r.manager, "skep status || :"), "the migration of shop is half done", "Docker has the newest data", "on mgr1: skep migrate move shop")
+	r.refused("skep migrate finish", "finish it first by running: skep migrate move shop")
+	r.has(r.run(r.manager, "skep status || :"), "the migration of shop is unfinished", "Docker has the newest data", "on mgr1: skep migrate move shop")
 	r.run(r.manager, "skep migrate back shop") // Skep has not run it yet
 	s.verify(2)
 
@@ -40,7 +40,7 @@ func TestWalk_TheManualMovesAStackAndLosesNoRow(t *testing.T) {
 	r.run(r.machines[1], `test -s "$(docker volume inspect -f '{{.Mountpoint}}' $(docker volume ls -q | grep shop_pg.before-))/PG_VERSION"`)
 
 	again := r.run(r.manager, page.Take("migrate move"))
-	if strings.Contains(again, "taking Docker's copy") {
+	if strings.Contains(again, "copying the image from Docker instead") {
 		t.Error("the registry login was lost on the way")
 	}
 	s.verify(5)
@@ -58,7 +58,7 @@ func TestWalk_TheManualMovesAStackAndLosesNoRow(t *testing.T) {
 // tryMistakes makes mistakes, none of which may stop the stack.
 func (s *shop) tryMistakes() {
 	s.tb.Helper()
-	s.refused("skep migrate move shop_db", "run skep migrate move shop")
+	s.refused("skep migrate move shop_db", "run 'skep migrate move shop'")
 	s.refused("skep migrate move nothing", "no stack or service nothing")
 	s.refused("skep migrate move --volume shop_pg=wrk2 shop", "the volume is in use on wrk1")
 	s.refused("skep migrate plan --from unix:///run/skep.sock", "is not Docker")

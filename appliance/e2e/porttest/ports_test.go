@@ -30,8 +30,8 @@ func TestUfw_OpensExactlyTheListedPorts(t *testing.T) {
 	// The advice of 1.0.0 opens the database, and forgets the user's bridge.
 	r.manager.Shell(t, fmt.Sprintf("ufw route allow in on sk%[1]s && ufw route allow out on sk%[1]s", r.manager.Scope()))
 	r.awaitOpen(5432, 8080, 8082)
-	r.manager.AwaitNamed(t, "containers on network own reach no other machine")
-	r.manager.Shell(t, r.page.Find(r.run("skep status"), "let them pass: (.*)"))
+	r.manager.AwaitNamed(t, "containers on network own cannot reach other machines")
+	r.manager.Shell(t, r.page.Find(r.run("skep status"), "to allow that traffic[^:]*, run: (.*)"))
 	r.reachOut("bridge", "own")
 	r.awaitOpen(5432, 8080, 8082)
 
@@ -117,7 +117,7 @@ func TestDeploy_SaysOnceWhatItOpens(t *testing.T) {
 		}
 	}
 
-	r.page.Find(r.run("skep address add 203.0.113.200"), "(the address opens)")
+	r.page.Find(r.run("skep address add 203.0.113.200"), "(this public address exposes)")
 	if !nodetest.Eventually(func() bool { return strings.Contains(fmt.Sprint(r.listed("tcp")), "203.0.113.200:8080") }) {
 		t.Error("the floating address is not listed")
 	}
@@ -141,7 +141,7 @@ func TestDeploy_SaysOnceWhatItOpens(t *testing.T) {
 		create + "--name hosted --replicas 0 --network host " + image: "each port that it listens on",
 		create + "--replicas 0 -p 9000-9019:9000-9019 " + image:       "port 9000/tcp and 19 more",
 		"skep create -p 8088-8089:80-81/udp busybox":                  "port 8088/udp, port 8089/udp .* 127.0.0.1:8088:80/udp",
-		"skep create -p 80 busybox":                                   "a free port for 80/tcp .* 127.0.0.1::80",
+		"skep create -p 80 busybox":                                   "a random port for 80/tcp .* 127.0.0.1::80",
 		"skep create -P --expose 80 busybox":                          "each port that it exposes",
 		"skep run -d --rm --network host busybox true":                "each port that it listens on",
 	} {
@@ -180,8 +180,8 @@ func TestFirewalld_OpensExactlyTheListedPorts(t *testing.T) {
 	r.echo("alone", 80)
 	r.await("udp", 8080, 8084)
 
-	r.manager.AwaitNamed(t, "because firewalld .* close published ports")
-	r.manager.Shell(t, onBus+r.page.Find(r.run("skep status"), "let them pass: (.*)"))
+	r.manager.AwaitNamed(t, "because firewalld .* keep published ports closed")
+	r.manager.Shell(t, onBus+r.page.Find(r.run("skep status"), "to allow that traffic[^:]*, run: (.*)"))
 	r.awaitOpen()
 	r.reachOut("bridge", "own")
 

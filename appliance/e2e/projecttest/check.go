@@ -188,7 +188,7 @@ func (c *checked) checkData(name string, m mount, a standin.Answer, mark string)
 	case refused == 0:
 		c.written[key] = append(c.written[key], mark)
 	case m.ReadOnly: // refused, as it should be
-	case refused == syscall.EROFS && strings.Contains(c.allOutput, " at "+m.Target+" travels with the stack"):
+	case refused == syscall.EROFS && strings.Contains(c.allOutput, " at "+m.Target+" is uploaded with the stack"):
 		c.notes[fmt.Sprintf("%s: %s is read-only although the file has no :ro", name, m.Target)] = true
 	case refused == syscall.EACCES && m.Type == "bind":
 		c.notes[fmt.Sprintf("%s: the mode of %s keeps its user from writing, as under Compose", name, m.Target)] = true

@@ -34,7 +34,7 @@ func TestFlashed_ThreeManagersSurviveAPowerCutAndADeadDisk(t *testing.T) {
 	const add = "skep --context prod node add --manager --autolock --unlock-key-file unlock.key $m1 $m2 $m3"
 	r.run(add+" --dry-run; [ ! -e unlock.key ]", "will create the swarm", "will join as a manager")
 	r.fails("skep context inspect prod")
-	r.run(add, `m1 is ready, and advertises 10\.0\.0\.12`, "pass to and from 2 nodes", "3 managers and 0 workers")
+	r.run(add, `m1 is ready, and advertises 10\.0\.0\.12`, "works to and from 2 nodes", "3 managers and 0 workers")
 	r.run("skep context use prod; skep status --check")
 	const members = "docker node ls --format '{{.ID}} {{.Status}}'; cat unlock.key"
 	before := r.run(members, `(Ready\n.*){3}SWMKEY-1-`)
@@ -56,7 +56,7 @@ func TestFlashed_ThreeManagersSurviveAPowerCutAndADeadDisk(t *testing.T) {
 	r.await("skep node ls", "m1 +Down")
 	r.run("skep http ls; skep notify ls", "using the manager at")
 	r.fails("skep volume promote none", "using the manager at")
-	r.fails("skep node add $m1", "old entry .* manager m1", "local volume rows", "EMPTY", "--replace")
+	r.fails("skep node add $m1", "old node entry .* manager m1", "local volume rows", "EMPTY", "--replace")
 	r.run("skep node add --replace $m1 $w1", "3 managers and 1 worker")
 	r.run("docker node inspect -f '{{.Spec.Labels}} {{.Spec.Role}}' m1", `^map\[disk:ssd\] manager`)
 	for range 3 { // the Raft log still has the old m1
@@ -99,7 +99,7 @@ func TestFlashed_ABlockedOverlayPortFailsTheCommand(t *testing.T) {
 	r.flashed("m1")
 	walled := r.flashed("w1")
 	walled.Shell(t, "iptables -A INPUT -p udp --dport 4789 -j DROP")
-	r.fails("skep node add --name prod $m1 $w1", "UDP port 4789 do not pass between w1 and m1", `on w1: ufw allow from 10\.0\.0\.12`)
+	r.fails("skep node add --name prod $m1 $w1", "UDP port 4789 do not get through between w1 and m1", `on w1: ufw allow from 10\.0\.0\.12`)
 	r.run("skep --context prod service ls -q", "^$")
 	walled.Shell(t, "iptables -F INPUT")
 	r.run("skep node add --name prod --manager $m1 $w1", "will be promoted", "WARNING: with two managers")

@@ -68,7 +68,7 @@ func TestServer_AllFindingsComeTogether(t *testing.T) {
 	r.run(`ssh root@s1 'systemd-run --socket-property=ListenStream=80 true; mkdir /var/lib/skep; mount -t tmpfs -o size=9m tmpfs /var/lib/skep'`)
 	r.run("ssh root@s2 hostname s1; : >skep_9.0.0_arm64.deb")
 	r.fails("skep node add --name prod --email ops@example.com --package skep_9.0.0_arm64.deb ssh://root@s1 ssh://ci@s2 ssh://root@$s2:2",
-		"s1: check: port 80/tcp is in use by systemd", "s1: check: .* 9 MiB free", "s2: check: .* also named s1", "s2: check: its architecture is amd64, but",
+		"s1: check: port 80/tcp is in use by systemd", "s1: check: .* 9 MiB free", "s2: check: .* also named s1", "s2: check: the machine's architecture is amd64, but",
 		":2: connect: .*Connection refused")
 	r.run("ssh root@s2 '! ls /usr/bin/skep && ! ls /etc/swarm.yaml'")
 }

@@ -24,7 +24,7 @@ WantedBy=multi-user.target
 `
 
 // waitsForStoppedHome is what status says of a volume whose home went down after Skep was stopped there.
-const waitsForStoppedHome = `does not fail over by itself: s\d was shut down.* Skep was stopped.*lacks its last writes`
+const waitsForStoppedHome = `will not fail over automatically: s\d was shut down.* Skep was stopped.*is missing the last writes`
 
 // stoppable is a volume that fails over, on Debian servers with systemd. Its standby is refreshed only once an hour, so
 // a failover loses every row unless the home has handed the volume over.

@@ -27,11 +27,11 @@ func TestSites_GetAWildcardWithABoundAccount(t *testing.T) {
 		}
 	}
 	bind := "http enable " + r.authority() + " --eab-kid kid --eab-hmac-file "
-	refused("refuses an account with this key", strings.Fields(bind+r.file("wrong", "d3Jvbmc"+hmac[7:]))...)
+	refused("refused to create an account with this key", strings.Fields(bind+r.file("wrong", "d3Jvbmc"+hmac[7:]))...)
 	r.skep(bind + r.file("hmac", hmac+"\n"))
 
 	knot := fmt.Sprintf("http dns add other.test --provider rfc2136 --server %[1]s:5353 --name-servers %[1]s:5353 --credentials ", r.outside.Addr)
-	refused("another secret for the key", strings.Fields(knot+r.file("wrong", "acme:d3Jvbmc="))...)
+	refused("a different secret for this key", strings.Fields(knot+r.file("wrong", "acme:d3Jvbmc="))...)
 	r.expect("The provider works", r.skep(knot+r.file("key", pebbletest.KnotKey)))
 
 	api := fmt.Sprintf("http://%s:8055", r.outside.Addr)

@@ -15,7 +15,7 @@ func (r *rig) checkOptions() {
 	r.awaitPage(w1.Addr, "http://balancer/healthz", "200 ok")
 	const update = "service update -d --no-resolve-image private "
 	r.docker(update + "--label-add skep.http.request-header.X-Forwarded-Proto=labelled --label-add skep.http.forward-auth=https://nowhere.lan/")
-	r.manager.AwaitNamed(r.tb, "skep.http.forward-auth: no route of this swarm has nowhere.lan/")
+	r.manager.AwaitNamed(r.tb, "skep.http.forward-auth: no route of this swarm serves nowhere.lan/")
 	r.awaitPage(w1.Addr, "https://private.lan/", " 503 ")
 
 	r.docker(update + "--label-add skep.http.forward-auth=https://rpc.lan/auth --label-add skep.http.protocol=https")

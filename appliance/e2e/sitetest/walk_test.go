@@ -143,7 +143,7 @@ func (w *walk) deploy() {
 	w.Find(w.onLaptop("curl"), `(visit \d)`)
 	w.manager.AwaitWell(w.tb)
 	w.skep("volume backup shop_pg") // as the schedule does at night
-	w.Find(w.Shell(w.manager, "skep status --check && skep status --if-lost"), `(volume shop_pg: the changes since its backup)`)
+	w.Find(w.Shell(w.manager, "skep status --check && skep status --if-lost"), `(volume shop_pg: the changes since its last backup)`)
 }
 
 func (w *walk) grow() {

@@ -22,7 +22,7 @@ func TestHomeWorker_ReachesManagersWithPrivateAddresses(t *testing.T) {
 	w1 := r.AddBehind(t, "w1", "", r.AddRouter(t, "w1", false))
 	w1.Start(t)
 	w1.CLI(t, r.binary).Run("swarm", "join", "--token", strings.TrimSpace(r.skep("swarm join-token -q worker")), m2.Public().String())
-	m1.AwaitNamed(t, "(?s)w1.*does not reach the manager m3.*skep swarm readdress --manager")
+	m1.AwaitNamed(t, "(?s)w1.*cannot reach the manager m3.*skep swarm readdress --manager")
 	w1.CLI(t, r.binary).Run("swarm", "readdress", "--manager", m3.Public().String())
 	r.awaitCheck(`w1 +m1 +direct, ` + m1.Public().String() + `.*w1 +m2 +direct, ` + m2.Public().String() + `.*w1 +m3 +direct, ` + m3.Public().String())
 	m1.AwaitWell(t)
@@ -30,8 +30,8 @@ func TestHomeWorker_ReachesManagersWithPrivateAddresses(t *testing.T) {
 	t.Log("only m1 accepts its UDP")
 	w1.Shell(t, "nft 'add table ip closed; add chain ip closed out { type filter hook output priority 0; }; "+
 		"add rule ip closed out ip daddr != "+m1.Public().String()+" udp dport 4789 drop'")
-	m1.AwaitNamed(t, "(?s)w1.*reaches the manager m2 only through another one")
-	r.await("WAITS FOR YOU +worker w1: its tasks go on", func() string { return r.skep("status --if-lost m1") })
+	m1.AwaitNamed(t, "(?s)w1.*reaches the manager m2 only through another manager")
+	r.await("NEEDS ACTION +worker w1: its tasks keep running", func() string { return r.skep("status --if-lost m1") })
 	w1.Shell(t, "nft delete table ip closed")
 
 	t.Log("it reboots, and finds a new leader")

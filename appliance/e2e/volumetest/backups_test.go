@@ -72,14 +72,14 @@ func TestBackups_OfPostgreSQLAreProvedMendedAndRestored(t *testing.T) {
 		db.query("INSERT INTO orders SELECT n, md5(n::text) FROM generate_series(1, 50000) n ON CONFLICT DO NOTHING")
 		saved = db.query(content)
 		sh("skep volume backup " + volumes[i])
-		w.Find(sh("skep volume verify "+volumes[i]), "(has accepted it)")
+		w.Find(sh("skep volume verify "+volumes[i]), "(the verify command succeeded)")
 	}
 
 	for _, name := range volumes {
 		spoilPack(t, bucket, name)
 		w.Find(sh("! skep volume verify "+name), "(cannot be restored)")
 		w.manager.AwaitNamed(t, "backups of volume "+name+" cannot be restored")
-		w.Find(sh("skep volume backup "+name), "(is mended)")
+		w.Find(sh("skep volume backup "+name), "(was repaired)")
 		w.manager.AwaitWell(t)
 		sh("skep volume verify " + name)
 		// The older backup stays damaged if the database no longer has the bytes that it has lost.
@@ -141,5 +141,5 @@ func TestMissedWrite_IsShownByAnotherManagerAfterARestart(t *testing.T) {
 	must(t, os.WriteFile(b.first.Path("data", "volumes", ".swarm", b.ready().ID, "missed-notes"), nil, 0o600))
 	b.first.Stop(t)
 	b.first.Start(t)
-	b.manager.AwaitNamed(t, "volume notes has changed without a report")
+	b.manager.AwaitNamed(t, "volume notes has changes that the kernel did not report")
 }

@@ -56,7 +56,7 @@ func TestRule_ATasksVolumesAreBackedUpAsOfOneInstant(t *testing.T) {
 	db.verify(loss{})
 
 	sh("skep volume backup shop_wal")
-	w.Find(sh("skep volume verify "+pg), "(has accepted it)")
+	w.Find(sh("skep volume verify "+pg), "(the verify command succeeded)")
 	sh(`set -a; . ./offsite.env; for v in shop_pg shop_wal; do restic -r "$RESTIC_REPOSITORY/volumes/$v" check --read-data; done`)
 	w.Find(sh(`set -a; . ./offsite.env; restic -r "$RESTIC_REPOSITORY/volumes/shop_pg" dump latest /data/PG_VERSION`), `(?m)^(\d+)$`)
 

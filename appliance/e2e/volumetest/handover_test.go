@@ -176,7 +176,7 @@ func TestHandOver_NeedsNoLease(t *testing.T) {
 func TestHandOver_ADeadDiskFailsOverAlthoughItsMachineIsPoweredOff(t *testing.T) {
 	b := newNotebook(t, "wrk1", "-o", "failover=auto", "-o", "failover_after=30s")
 	b.first.FailDisk(t)
-	b.manager.AwaitNamed(t, "it fails over by itself once")
+	b.manager.AwaitNamed(t, "the volume fails over automatically once")
 	b.first.ShutDown(t, "poweroff")
 	b.awaitOtherHome()
 }
@@ -259,7 +259,7 @@ func TestHandOver_AVolumeWithoutCopiesIsNamedBeforehand(t *testing.T) {
 	written := time.Now()
 	b.await("notes", "is copied", func(v api.Volume) bool { return v.Newest() != nil && v.Newest().Taken.After(written) })
 	b.first.PowerOff(t)
-	b.paste(b.manager.AwaitNamed(t, "(?s)volume media.*does not fail over by itself"), "promote", "-y")
+	b.paste(b.manager.AwaitNamed(t, "(?s)volume media.*will not fail over automatically"), "promote", "-y")
 	b.awaitOtherHome()
 }
 
@@ -288,7 +288,7 @@ func TestHandOver_ALockedHomeIsWaitedFor(t *testing.T) {
 		t.Fatal("it does not lock")
 	}
 	b.first.ShutDown(t, "poweroff")
-	b.manager.AwaitNamed(t, "does not fail over by itself: mgr3 was shut down")
+	b.manager.AwaitNamed(t, "will not fail over automatically: mgr3 was shut down")
 }
 
 func TestHandOver_AHomeWithoutSystemdIsWaitedForAfterASignal(t *testing.T) {
@@ -307,7 +307,7 @@ func TestHandOver_AHomeWithoutSystemdIsWaitedForAfterASignal(t *testing.T) {
 			b.write("last")
 			stop(t, b.first)
 			b.first.PowerOff(t)
-			b.manager.AwaitNamed(t, "does not fail over by itself: mgr3 .* Skep was stopped")
+			b.manager.AwaitNamed(t, "will not fail over automatically: mgr3 .* Skep was stopped")
 			b.first.Start(t)
 			b.write("back")
 		})

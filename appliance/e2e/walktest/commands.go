@@ -220,7 +220,7 @@ func restoreTogether(w *walk, args []string) error {
 	return nil
 }
 
-var betterCommand = regexp.MustCompile(`To take that instead: skep (.+)`)
+var betterCommand = regexp.MustCompile(`To use that data instead, run: skep (.+)`)
 
 // confirm types a command about a volume. If the command prompts because data may be lost, confirm records the prompt
 // as a consent to that loss, and repeats the command with --yes. advised is set if Skep itself has suggested the

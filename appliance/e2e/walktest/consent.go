@@ -34,7 +34,7 @@ func (c *consent) said(prompt string) {
 	c.prompt = prompt
 	// A task's two volumes must be from one instant. If a standby has newer records but not the matching second volume,
 	// the spool, the prompt is right to choose an older state, so advised must not forbid that.
-	c.advised = c.advised && !strings.Contains(prompt, "go on from one instant") && !passesHalfAStandby(prompt)
+	c.advised = c.advised && !strings.Contains(prompt, "continue from the same point in time") && !passesHalfAStandby(prompt)
 	for _, text := range promptTime.FindAllString(prompt, -1) {
 		if t, err := time.ParseInLocation(time.DateTime, text, time.Local); err == nil && (c.asOf.IsZero() || t.Before(c.asOf)) {
 			c.asOf = t

@@ -130,13 +130,13 @@ func TestStatus_NamesWhatTheUserHasNotChosen(t *testing.T) {
 		want  string
 	}{
 		{setting{nodes: "m1 m2:down", holder: "m1"}, 0, ""},
-		{setting{nodes: "m1:down", holder: "m1"}, 1, "no node has it; m1 is down; no other node has a connected network card in its subnet"},
-		{setting{}, 1, "no node has it; no node has a connected network card in its subnet"},
-		{setting{nodes: "m1:drained w1:old", holder: "m1"}, 1, "its holder is drained; w1 runs a version of Skep without floating addresses"},
-		{setting{nodes: "m1:drained w1", holder: "w1"}, 1, "its holder is a worker, so commands for the swarm fail there; m1 is drained"},
+		{setting{nodes: "m1:down", holder: "m1"}, 1, "no node holds it; m1 is down; no other node has a connected network interface in its subnet"},
+		{setting{}, 1, "no node holds it; no node has a connected network interface in its subnet"},
+		{setting{nodes: "m1:drained w1:old", holder: "m1"}, 1, "the node that holds it is drained; w1 runs a version of Skep that does not support floating IPs"},
+		{setting{nodes: "m1:drained w1", holder: "w1"}, 1, "the node that holds it is a worker, so swarm commands sent to this address fail; m1 is drained"},
 		{setting{nodes: "m1 w1", holder: "w1", constraint: "node.role==worker"}, 1, ""},
 		{setting{nodes: "m1 w1", holder: "w1", proxy: "node.role==worker"}, 1, ""},
-		{setting{nodes: "m1 w1:down", holder: "m1", proxy: "node.role==worker"}, 1, "its holder does not run the proxy, so routes do not answer there; w1 is down"},
+		{setting{nodes: "m1 w1:down", holder: "m1", proxy: "node.role==worker"}, 1, "the node that holds it does not run the proxy, so HTTP routes do not respond at this address; w1 is down"},
 		{setting{nodes: "m1 w1", holder: "m1", proxy: "node.role==worker", constraint: "node.role==manager"}, 1, ""},
 	} {
 		local, _ := c.write(t, time.Now())
@@ -150,10 +150,10 @@ func TestStatus_NamesWhatTheUserHasNotChosen(t *testing.T) {
 
 func TestCaveat_SaysWhenAnAddressCannotMove(t *testing.T) {
 	for c, want := range map[setting]string{
-		{nodes: "m1 w1", holder: "m1"}:                      "it cannot move if m1 fails",
-		{nodes: "m1 m2", holder: "m1"}:                      "it cannot move if m1 fails",
-		{nodes: "m1 w1", holder: "w1", proxy: "node.id!=x"}: "with fewer than three managers it is on a worker",
-		{nodes: "m1 w1", holder: "m1", proxy: "node.id!=x"}: "it cannot move if m1 fails, because the swarm has no leader then; that needs three managers; if it is only for sites",
+		{nodes: "m1 w1", holder: "m1"}:                      "the floating IP cannot move if m1 fails",
+		{nodes: "m1 m2", holder: "m1"}:                      "the floating IP cannot move if m1 fails",
+		{nodes: "m1 w1", holder: "w1", proxy: "node.id!=x"}: "the swarm has fewer than three managers, so the floating IP is on a worker",
+		{nodes: "m1 w1", holder: "m1", proxy: "node.id!=x"}: "the floating IP cannot move if m1 fails, because the swarm would have no leader; failover needs three managers; if it is only for HTTP routes",
 		{nodes: "m1 m2 m3", holder: "m1"}:                   "",
 		{nodes: "m1", holder: "m1"}:                         "",
 	} {

@@ -88,7 +88,7 @@ func TestPlan_Networks(t *testing.T) {
 		},
 		{
 			name: "no more", cluster: object.Cluster{DefaultAddrPool: []string{"10.20.0.0/24"}, SubnetSize: 24}, networks: []string{"a", "b"},
-			want: []string{"a: 10.20.0.0/24 via 10.20.0.1 turn 0", "b: address pools: no subnet is free: remove unused networks with docker network prune, or give the network a subnet"},
+			want: []string{"a: 10.20.0.0/24 via 10.20.0.1 turn 0", "b: address pools: no subnet is free: remove unused networks with 'docker network prune', or specify a subnet for the network"},
 		},
 		{
 			name: "not around a node", node: "10.0.0.7", networks: []string{"a"},
@@ -121,7 +121,7 @@ func TestPlan_Networks(t *testing.T) {
 			name: "nonsense", networks: []string{"a subnet=10.9.0.0/24,gateway=10.8.0.1", "b subnet=10.9.0.0/24,range=10.0.0.0/8", "c subnet=10.9.0.0/32"},
 			want: []string{
 				"a: no matching subnet for gateway 10.8.0.1", "b: range 10.0.0.0/8: not in subnet 10.9.0.0/24",
-				"c: subnet 10.9.0.0/32: not a subnet of at least four addresses, nor a /31 of IPv4",
+				"c: subnet 10.9.0.0/32: must have at least four addresses, or be an IPv4 /31",
 			},
 		},
 	}

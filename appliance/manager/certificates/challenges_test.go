@@ -130,7 +130,7 @@ func TestRun_ValidatesByDNS(t *testing.T) {
 	}
 	r.useKey("acme:d3Jvbmc=")
 	r.lead(r.Local)
-	if c := r.fails(shop, "another secret for the key"); strings.Contains(c.Error, "d3Jvbmc") {
+	if c := r.fails(shop, "a different secret for this key"); strings.Contains(c.Error, "d3Jvbmc") {
 		t.Errorf("the error has the secret: %s", c.Error)
 	}
 	r.useKey(pebbletest.KnotKey)

@@ -79,7 +79,7 @@ func wrongs() map[string][]wrong {
 		},
 		"ImageInventory": {{"no image", wire.Message{ImageInventory: &wire.ImageInventory{
 			Images: []wire.Image{{}, {Descriptor: ocispec.Descriptor{Digest: "moon", Size: -1}, Names: []string{"/:"}}}, Gone: []digest.Digest{"", "moon"},
-		}}, "ignored images of a node"}},
+		}}, "ignored images that a node reported"}},
 		"Leave": {{"", wire.Message{}, ""}}, // says nothing that could be wrong
 	}
 }

@@ -211,7 +211,7 @@ func TestIfLost_SaysWhatThePlansDo(t *testing.T) {
 		"copy is down":         {[]setup{database(object.Volume{Copies: copies}), down("m3")}, `pg loses all`},
 		"failover":             {[]setup{database(ready)}, `app recovers: restarts 1 task on m3; volume pg fails over.*40 seconds ago`},
 		"old standby":          {[]setup{database(behind)}, `app waits: volume pg cannot fail over: the copy is too old`},
-		"unfit standby":        {[]setup{database(ready, here)}, `app waits: volume pg cannot fail over: m3 is refused`},
+		"unfit standby":        {[]setup{database(ready, here)}, `app waits: volume pg cannot fail over: m3 is not eligible`},
 		"nobody decides":       {[]setup{database(ready), down("m2")}, `app waits: tasks are not replaced`},
 		"address":              {[]setup{address("m1", "m3")}, `50 recovers: it moves to m3`},
 		"lone address":         {[]setup{address("m1")}, `50 waits: no other node`},

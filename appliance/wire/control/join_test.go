@@ -101,7 +101,7 @@ func TestJoin_TellsNothingToImpostors(t *testing.T) {
 		{"another CA that appends only the genuine root", serving(evil.Manager(t, "m1", 1), root), "verify certificate"},
 		{"no root in the chain", serving(genuine.Manager(t, "m1", 1)), "remote CA does not match fingerprint. Expected: "},
 		{"a worker's certificate", serving(genuine.Worker(t, "w1", 1), root), "it belongs to a worker"},
-		{"a certificate of a clock that is ahead", serving(genuine.Identity(t, "m1", pki.Manager, 1, -5*time.Hour, 24*time.Hour), root), "set it and try again"},
+		{"a certificate of a clock that is ahead", serving(genuine.Identity(t, "m1", pki.Manager, 1, -5*time.Hour, 24*time.Hour), root), "correct it and try again"},
 		{"an expired certificate", serving(genuine.Identity(t, "m1", pki.Manager, 1, 3*time.Hour, time.Hour), root), "expired"},
 		{"TLS 1.2", old, "protocol version"},
 		{"no h2", speechless, "does not speak h2"},

@@ -33,7 +33,12 @@ func cmdResealed(ts *testscript.TestScript, _ bool, args []string) {
 	}
 	times, err := strconv.Atoi(args[0])
 	ts.Check(err)
-	if !nodetest.Eventually(func() bool { return strings.Count(node(ts).Log(), "sealed all files anew") >= times }) {
+	done := func() bool {
+		log := node(ts).Log()
+		// The second text is that of version 1.1 and older, which an upgraded node has in its log too.
+		return strings.Count(log, "re-encrypted all files with the new key")+strings.Count(log, "sealed all files anew") >= times
+	}
+	if !nodetest.Eventually(done) {
 		ts.Fatalf("the node did not change its key %d times", times)
 	}
 }
