@@ -100,11 +100,11 @@ func TestWindows_ManagesASwarm(t *testing.T) {
 		}
 	}
 	want("--version", "skep version "+os.Getenv("VERSION"))
-	want("boot", "a node needs Linux")
+	want("boot", "a node runs only on Linux")
 	want("credentials prod --node-file swarm.yaml", "swarm.yaml has the admin section")
 	section, _ := os.ReadFile("swarm.yaml")
 	first, second := newTLSNode(t, "mgr1", string(section)), newTLSNode(t, "mgr2", string(section))
-	want("credentials prod --node-file swarm.yaml --host "+first.addr+" --host "+second.addr, "The context prod is")
+	want("credentials prod --node-file swarm.yaml --host "+first.addr+" --host "+second.addr, "The context prod connects to")
 	want("context use prod", "prod")
 	want("config ls -q", "mgr1")
 	first.Close()

@@ -19,7 +19,7 @@ import (
 	"skep/admin/api"
 )
 
-// objectsReader reads one request.
+// objectsReader converts the Compose file of one request into services, networks, secrets and configs.
 type objectsReader struct {
 	req       api.StackRequest
 	namespace convert.Namespace
@@ -30,7 +30,8 @@ type objectsReader struct {
 	size int
 }
 
-// ReadObjects returns the objects of a stack. Each error is a mistake in the request.
+// ReadObjects returns the services, networks, secrets and configs of a stack. If the request is missing files that the
+// Compose file refers to, the result only lists the files. Every error describes a problem in the request.
 func ReadObjects(ctx context.Context, name string, req api.StackRequest) (api.StackObjects, error) {
 	return ReadObjectsWith(ctx, name, req, func(p *Project) error {
 		if p.Specification && req.Swarm != nil {
@@ -78,18 +79,20 @@ func (r *objectsReader) load(adapt func(*Project) error) (*types.Config, error) 
 	if err = adapt(&p); err != nil {
 		return nil, err
 	}
-	r.inline, r.out.Warnings, r.out.Unset = p.Inline, slices.Concat(p.Alerts, p.Warnings), p.Unset
+	r.inline = p.Inline
+	r.out.Warnings = slices.Concat(p.Alerts, p.Warnings)
+	r.out.Unset = p.Unset
 	r.out.KeepImages = slices.Concat(r.req.KeepImages, p.KeepImages)
 	r.out.Inactive = slices.Concat(r.req.Inactive, p.Inactive)
 	if r.req.Swarm != nil { // a translated file always looks like a stack file
 		r.out.Decided, r.out.KindNote = p.Decided(), p.KindNote
 	}
 	for _, b := range p.Builds {
-		advice := fmt.Sprintf(`images are not built here: in the file's folder, type "skep stack deploy --build -c FILE %s"`, p.Name)
+		advice := fmt.Sprintf("images are not built here: in the Compose file's directory, run 'skep stack deploy --build -c FILE %s'", p.Name)
 		if !b.Named {
 			return nil, fmt.Errorf("%s: %s", b.Place, advice)
 		}
-		r.out.Warnings = append(r.out.Warnings, fmt.Sprintf("%s: the service gets %s as it is, because %s", b.Place, b.Image, advice))
+		r.out.Warnings = append(r.out.Warnings, fmt.Sprintf("%s: the service uses the existing image %s, because %s", b.Place, b.Image, advice))
 	}
 	return p.Config, nil
 }
@@ -158,14 +161,14 @@ func completeContainer(c *swarm.ContainerSpec) error {
 	}
 	for _, m := range c.Mounts {
 		if m.Type == "bind" && !path.IsAbs(m.Source) {
-			return fmt.Errorf("volume %q is a relative path: give its absolute path on the nodes, or run skep stack deploy in the project's folder, which brings it along", m.Source)
+			return fmt.Errorf("volume %q is a relative path: specify its absolute path on the nodes, or run 'skep stack deploy' in the project directory to upload it", m.Source)
 		}
 	}
 	return nil
 }
 
-// anyName is the client of the conversion, which only lists secrets and configs. It
-// finds each name, without an ID.
+// anyName is a fake client for Docker's converter, which only uses it to list secrets and configs. It reports that
+// every requested name exists, with an empty ID.
 type anyName struct{ client.APIClient }
 
 func (anyName) SecretList(_ context.Context, o client.SecretListOptions) (list client.SecretListResult, _ error) {

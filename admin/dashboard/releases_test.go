@@ -69,7 +69,7 @@ func TestReleases_LeadFromAFailureToTheRollback(t *testing.T) {
 	b.look("release-roll-back")
 	m.expect(b, "POST /skep/stacks/app/deploy", map[string]any{"Compose": "services: {web: {image: 'web:3', deploy: {replicas: 0}}}"}, `"Number":3`)
 	b.press("dialog .primary", "")
-	b.see("dialog .failure", "another release of stack app came first")
+	b.see("dialog .failure", "another release of stack app changed the stack first")
 	b.press("dialog button", "Cancel")
 	b.see(".release", "Release 3 succeeded")
 	b.press("[aria-label='Release 1'] button", "Roll back")
@@ -86,7 +86,7 @@ func TestReleases_AreMarkedIfTheirImagesAreGone(t *testing.T) {
 	b.deployText("app", "services: {web: {image: '127.0.0.1:1/web:1@sha256:"+strings.Repeat("ab", 32)+"', deploy: {replicas: 0}}}")
 	b.see(".release", "Release 1 succeeded")
 	m.expect(b, "POST /skep/stacks/app/deploy", map[string]any{"Compose": "services: {web: {image: '127.0.0.1:1/web:2', deploy: {replicas: 0}}}"}, `"Number":2`)
-	b.see("td", "web:1@ababababNo rollback: an image is gone")
+	b.see("td", "web:1@ababababCannot roll back: an image is missing")
 	b.count("td .reason", 1)
 }
 

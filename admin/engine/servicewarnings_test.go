@@ -81,7 +81,7 @@ func TestTraps_AnUpdateSaysThatItRunsAJobAgain(t *testing.T) {
 }
 
 func TestTraps_AJobWithoutALimitOfAttemptsIsNamed(t *testing.T) {
-	const endless = "without end"
+	const endless = "retried forever"
 	w := newVolumeSwarm(t)
 	silentOn(t, w.create(withMounts("web", 1)), endless)
 	job := plainJob("mail")
@@ -150,7 +150,7 @@ func TestTraps_StartFirstWarnsOfTwoWritersOnAShare(t *testing.T) {
 }
 
 func TestTraps_ADatabaseKeepsItsPassword(t *testing.T) {
-	const keeps = "keeps the password"
+	const keeps = "keeps its current password"
 	w := newVolumeSwarm(t)
 	secret := func(name string) []*swarm.SecretReference {
 		w.do("POST /secrets/create", `{"Name":"`+name+`","Data":"eAo="}`, "")
@@ -188,8 +188,8 @@ func TestTraps_AReleaseSaysThatADatabaseKeepsItsPassword(t *testing.T) {
 		return strings.Join(w.request("releases", req).Warnings, "\n")
 	}
 	deploy("1", "old")
-	silentOn(t, deploy("2", "old"), "keeps the password")
-	warnsOf(t, deploy("2", "new"), "keeps the password")
+	silentOn(t, deploy("2", "old"), "keeps its current password")
+	warnsOf(t, deploy("2", "new"), "keeps its current password")
 }
 
 func TestTraps_AMisspeltConstraintIsNamed(t *testing.T) {
@@ -290,7 +290,7 @@ func TestTraps_ARollbackNamesTheDataThatItLeaves(t *testing.T) {
 	db.TaskTemplate.Placement = nil
 	w.release(db)
 	w.runHere("s_db")
-	warnsOf(t, fmt.Sprint(w.request("rollback", api.RollbackRequest{To: 1}).Warnings), "stays behind")
+	warnsOf(t, fmt.Sprint(w.request("rollback", api.RollbackRequest{To: 1}).Warnings), "the service no longer sees it")
 }
 
 func TestTraps_AnUpdateKnowsWhatTheImageDeclares(t *testing.T) {
@@ -339,7 +339,7 @@ func TestTraps_DockersStackDeployLearnsOfTwoWritersBeforeItStartsThem(t *testing
 }
 
 func TestTraps_ASecondReplicaSharesOrLacksTheData(t *testing.T) {
-	const shares = "replicas on one node"
+	const shares = "with more replicas, those on the same node"
 	w := newVolumeSwarm(t)
 	for name, tt := range map[string]struct {
 		mount mount.Mount

@@ -122,7 +122,7 @@ func Acceptances(f Facts, all []Problem) []Accepted {
 func Accept(stored []object.Acceptance, all []Problem, req AcceptRequest, user string, now time.Time) ([]object.Acceptance, Accepted, error) {
 	const longest = 10 * 365 * 24 * time.Hour
 	if req.For < 0 || req.For > longest {
-		return nil, Accepted{}, errkind.Errorf(errdefs.ErrInvalidArgument, "cannot acknowledge a problem for %v: the duration must be between 0 and ten years", req.For)
+		return nil, Accepted{}, errkind.Errorf(errdefs.ErrInvalidArgument, "cannot acknowledge a problem for %v: the duration must be between zero and ten years", req.For)
 	}
 	p, err := pick(all, req.Problem, func(p Problem) (string, Kind) { return p.ID, p.Kind })
 	if err != nil {
@@ -151,7 +151,7 @@ func Accept(stored []object.Acceptance, all []Problem, req AcceptRequest, user s
 		})
 	}
 	if len(next) >= maxAcceptances {
-		return nil, Accepted{}, errkind.Errorf(errdefs.ErrConflict, "the swarm already has the maximum of %d acknowledged problems: remove one with 'skep status unack ID'", maxAcceptances)
+		return nil, Accepted{}, errkind.Errorf(errdefs.ErrConflict, "the swarm has reached the limit of %d acknowledged problems; undo one with 'skep status unack'", maxAcceptances)
 	}
 	return append(next, a), accepted, nil
 }
@@ -161,7 +161,7 @@ func Accept(stored []object.Acceptance, all []Problem, req AcceptRequest, user s
 func Unaccept(stored []object.Acceptance, inForce []Accepted, name string) ([]object.Acceptance, Accepted, error) {
 	a, err := pick(inForce, name, func(a Accepted) (string, Kind) { return a.ID, a.Kind })
 	if errdefs.IsNotFound(err) {
-		err = errkind.Errorf(errdefs.ErrNotFound, "no acknowledged problem has the ID or kind %q: list them with 'skep status ack --list'", name)
+		err = errkind.Errorf(errdefs.ErrNotFound, "no acknowledged problem has the ID or kind %q; run 'skep status ack --list' to list them", name)
 	}
 	if err != nil {
 		return nil, a, err
@@ -180,7 +180,7 @@ func pick[T any](all []T, name string, namesOf func(T) (id string, kind Kind)) (
 	}
 	switch len(ids) {
 	case 0:
-		return found, errkind.Errorf(errdefs.ErrNotFound, "no problem has the ID or kind %q: 'skep status' shows the ID of each warning", name)
+		return found, errkind.Errorf(errdefs.ErrNotFound, "no problem has the ID or kind %q; 'skep status' shows the ID of each warning", name)
 	case 1:
 		return found, nil
 	}

@@ -16,7 +16,7 @@ import (
 	"skep/appliance/boot/initctl"
 )
 
-// status is what the screen shows.
+// status is the content of the console's status screen.
 type status struct {
 	version, hostname string
 	fingerprint       string
@@ -26,7 +26,7 @@ type status struct {
 	state    state
 	reason   string // of an error
 	problems []string
-	// unprotected is set while autolock waits for somebody to fetch its key.
+	// unprotected is set if autolock is on, but does not take effect until somebody fetches the unlock key.
 	unprotected bool
 }
 
@@ -36,10 +36,10 @@ type state string
 const (
 	starting   state = "starting"
 	waiting    state = "waiting: not in a swarm"
-	locked     state = "locked: it waits for the swarm's unlock key"
-	dataLocked state = "locked: it waits for the key of its data partition"
+	locked     state = "locked: waiting for the swarm's unlock key"
+	dataLocked state = "locked: waiting for the key of the data partition"
 	installing state = "installing itself"
-	joining    state = "entering its swarm"
+	joining    state = "connecting to its swarm"
 	manager    state = "manager"
 	worker     state = "worker"
 	failing    state = "in a swarm, with an error"
@@ -54,7 +54,8 @@ type swarmInfo struct {
 	Warnings []string
 }
 
-// fileProblems returns the node's problems with its file, which may keep every client out.
+// fileProblems returns the warnings about the node file. They belong on the console, because a bad node file may
+// prevent every client from connecting.
 func (i swarmInfo) fileProblems() (all []string) {
 	for _, w := range i.Warnings {
 		if text, ok := strings.CutPrefix(w, "WARNING: "+initctl.FileProblem); ok {
@@ -81,8 +82,8 @@ func (i swarmInfo) state() state {
 	return worker
 }
 
-// requestStatus returns the status of the machine and of the node. If the node's API does
-// not answer, the state is starting and there is an error.
+// requestStatus returns the status of the machine and of the node. If the node's API does not respond, it returns the
+// state "starting" along with the error.
 func (m *machine) requestStatus(ctx context.Context) (status, error) {
 	s := status{version: m.version, state: starting, addresses: m.net.network.Addresses()}
 	s.hostname, _ = os.Hostname()
@@ -121,7 +122,7 @@ func requestInfo(ctx context.Context, socket string) (info swarmInfo, err error)
 	}
 	defer func() { _ = res.Body.Close() }()
 	if res.StatusCode != http.StatusOK {
-		return info, fmt.Errorf("the node answers %s", res.Status)
+		return info, fmt.Errorf("the node responded with %s", res.Status)
 	}
 	return info, json.NewDecoder(res.Body).Decode(&info)
 }
@@ -180,7 +181,7 @@ func (s status) next() string {
 	case s.state == starting, s.state == installing, s.state == joining:
 		return "wait a moment"
 	case s.api == "":
-		return "on your computer: skep credentials SWARM --host " + cmp.Or(address, "ADDRESS") + "\nand put the lines that it prints into the node file"
+		return "on your computer: skep credentials SWARM --host " + cmp.Or(address, "ADDRESS") + "\nand add the lines that it prints to the node file"
 	case s.state == waiting:
 		return "on your computer: skep node add --name SWARM " + cmp.Or(address, "ADDRESS")
 	case s.state == dataLocked:

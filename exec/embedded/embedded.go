@@ -1,10 +1,9 @@
-// Package embedded has the runtime program (exec/reexec/runtime) that the node's binary
-// contains.
+// Package embedded holds the small runtime binary (exec/reexec/runtime) that is embedded in the Skep binary. Containers
+// start faster from it than from the full binary.
 //
-// `make build` builds the program first, packs it into this directory, and builds the node's
-// binary with the tag "embedded". Without that tag the binary contains no program, and so never
-// an outdated one: the node then runs containers from a copy of its own binary, which has the
-// same entry points.
+// `make build` builds the runtime binary first, packs it into this directory, and builds Skep with the tag "embedded".
+// Without that tag nothing is embedded, so the runtime can never be outdated: the node then runs containers from a copy
+// of its own binary, which has the same entry points.
 package embedded
 
 import (
@@ -30,7 +29,7 @@ func (p Program) Sum() ([]byte, error) {
 	text, _, _ := strings.Cut(p.sum, " ") // as sha256sum writes it
 	b, err := hex.DecodeString(text)
 	if err != nil {
-		return nil, fmt.Errorf("read sum of the runtime program: %w", err)
+		return nil, fmt.Errorf("read the checksum of the runtime binary: %w", err)
 	}
 	return b, nil
 }
@@ -39,7 +38,7 @@ func (p Program) Sum() ([]byte, error) {
 func (p Program) Open() (io.ReadCloser, error) {
 	r, err := zstd.NewReader(strings.NewReader(p.packed), zstd.WithDecoderConcurrency(1))
 	if err != nil {
-		return nil, fmt.Errorf("unpack the runtime program: %w", err)
+		return nil, fmt.Errorf("unpack the runtime binary: %w", err)
 	}
 	return r.IOReadCloser(), nil
 }

@@ -102,7 +102,7 @@ func TestOpen_SaysWhatIsWrong(t *testing.T) {
 		t.Error(err)
 	}
 	_, err := OpenOrInit(t.Context(), f.target, "volumes/../../x")
-	wantError(t, err, "not the name of a repository")
+	wantError(t, err, "not a valid repository name")
 	wrong.Path += "/unmounted"
 	_, err = OpenOrInit(t.Context(), wrong, repoName)
 	wantError(t, err, "does not exist on this node")
@@ -182,7 +182,7 @@ func TestFullDisk_IsNamedOnEitherSide(t *testing.T) {
 	dir := dirWith(t, noise(1, 2<<20))
 	for _, text := range []string{restictest.Folder(small), restictest.SFTP(t, small)} {
 		_, err := open(t, text).Backup(t.Context(), dir, Options{})
-		wantError(t, err, "on the target: no space left")
+		wantError(t, err, "on the backup target: no space left")
 	}
 	full := open(t, restictest.Folder(small))
 	kept := dirWith(t, []byte("rows"))

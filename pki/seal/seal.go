@@ -1,9 +1,10 @@
-// Package seal encrypts the files of a node: it seals records and streams with
-// authenticated encryption. Its keys can be replaced while old data stays readable.
+// Package seal encrypts a node's files at rest. To "seal" is to encrypt and authenticate, and to "open" is to verify
+// and decrypt, as in crypto/cipher. A [Keyring] does both, for small records and for streams. It holds several keys,
+// so that old data stays readable while a key is being rotated.
 //
-// Opening sealed data returns exactly the bytes that were sealed for the same
-// domain, or an error. The domain says what the data is and where it is stored (see
-// [Domain]), so sealed data cannot be moved elsewhere. It is not stored.
+// Data is sealed for a domain: a string that says what the data is and where it is stored (see [Domain]). The domain
+// is authenticated but not stored. Opening with another domain fails, so an attacker cannot swap one sealed file for
+// another.
 //
 // The package writes no files; the keystore (pki/identity) stores the keys. Sealing
 // does not hide the length of data, and does not detect that a file was replaced by
@@ -25,10 +26,10 @@ const KeySize = 32
 
 // ErrDamaged is returned for data that was not sealed for this domain with one of
 // the keys.
-var ErrDamaged = errors.New("sealed data is damaged, or sealed for another place")
+var ErrDamaged = errors.New("encrypted data is damaged, or belongs to another file")
 
 // ErrNoKey is returned if the key of sealed data is not in the keyring.
-var ErrNoKey = errors.New("sealed with an unknown key")
+var ErrNoKey = errors.New("encrypted with an unknown key")
 
 // Secret holds bytes that fmt and slog do not print.
 type Secret []byte

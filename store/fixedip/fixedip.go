@@ -1,8 +1,8 @@
 // Package fixedip decides whether a service's task can have the fixed IP address that its spec asks for.
 //
-// All tasks of such a service have the same address, so the service may run only one task at a time. A new task gets the
-// address without waiting for the old one to end, because the old one may be on a node that never answers again. While
-// both have it, nodes send to the task in the most active state.
+// All tasks of such a service have the same address, so the service may run only one task at a time. A new task gets
+// the address without waiting for the old one to stop, because the old one may be on a node that never responds again.
+// While both have it, nodes send to the task in the most active state.
 package fixedip
 
 import (
@@ -59,9 +59,9 @@ func Crowded(spec *swarm.ServiceSpec) string {
 	concurrentJob := mode.ReplicatedJob != nil && several(mode.ReplicatedJob.MaxConcurrent)
 	switch {
 	case object.IsGlobal(mode), severalReplicas, concurrentJob:
-		return "it has more than one task at a time"
+		return "the service runs more than one task at a time"
 	case startsFirst(spec.UpdateConfig), startsFirst(spec.RollbackConfig):
-		return "the order start-first would run two tasks with it"
+		return "the update order start-first would run two tasks with the same address"
 	}
 	return ""
 }
@@ -92,7 +92,7 @@ func obstacle(snap *store.Snapshot, service string, n *object.Network, a netip.A
 		return fmt.Sprintf("it is the gateway of network %s", n.Spec.Name)
 	}
 	if holder := holderOf(snap, service, n.ID, a, holds); holder != "" {
-		return fmt.Sprintf("%s has it on network %s: choose another, or remove the stack and deploy it again, which reserves the address", holder, n.Spec.Name)
+		return fmt.Sprintf("%s already has that address on network %s: choose another address, or remove the stack and deploy it again, which reserves the address", holder, n.Spec.Name)
 	}
 	return ""
 }

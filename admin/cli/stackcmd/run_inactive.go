@@ -18,8 +18,8 @@ import (
 	"skep/admin/release"
 )
 
-// inactiveService lets skep stack run use a service of an inactive profile, which only the Compose file has. It
-// creates what the swarm lacks for that service, and changes nothing that the running ones use.
+// inactiveService lets "skep stack run" use a service of an inactive profile, which exists only in the Compose file. It
+// creates the objects that this service needs, and changes nothing that the running services use.
 type inactiveService struct {
 	in    input
 	login bool
@@ -27,13 +27,15 @@ type inactiveService struct {
 
 func (i *inactiveService) addFlags(cmd *cobra.Command) {
 	cmd.Flags().StringSliceP(filesFlag, "c", nil, "Path to a Compose file, for a service that is not deployed")
-	cmd.Flags().StringArrayVar(&i.in.envFiles, "env-file", nil, "File with the variables of that file, instead of .env")
-	cmd.Flags().BoolVar(&i.login, "with-registry-auth", false, "Send the registry's login for a service that is not deployed")
+	cmd.Flags().StringArrayVar(&i.in.envFiles, "env-file", nil, "Read the Compose file's variables from this file instead of .env")
+	cmd.Flags().BoolVar(&i.login, "with-registry-auth", false, "Send registry authentication details for a service that is not deployed")
 }
 
-// complete adds the task of a service to a request. It returns notFound if the files here lack the service too.
+// complete reads a service from the local Compose files, and adds its task spec to a request. It returns notFound if
+// the files do not have the service either.
 func (i *inactiveService) complete(cmd *cobra.Command, docker command.Cli, stack, service string, req *api.RunRequest, notFound error) error {
-	ctx, name := cmd.Context(), compose.ServiceName(stack, service)
+	ctx := cmd.Context()
+	name := compose.ServiceName(stack, service)
 	o, err := i.in.options(cmd, docker.In(), stack)
 	if errors.Is(err, errNoFile) {
 		return notFound
@@ -48,7 +50,7 @@ func (i *inactiveService) complete(cmd *cobra.Command, docker command.Cli, stack
 	case s.levels.Highest < api.DecisionsLevel:
 		return fmt.Errorf("%w. To run a service of an inactive profile, update Skep on the managers", notFound)
 	case project.Decided().ReadAs != known.Decided.ReadAs:
-		return fmt.Errorf("stack %s is a Swarm stack file: name that file with -c, and leave --env-file out", stack)
+		return fmt.Errorf("stack %s was deployed from a Swarm stack file: specify that file with -c, and omit --env-file", stack)
 	}
 	o.Activate = service
 	p, err := s.prepare(ctx, o, skipImages)
@@ -67,7 +69,7 @@ func (i *inactiveService) send(ctx context.Context, docker command.Cli, p *prepa
 		return err
 	}
 	if p.folders.Pending() {
-		return errors.New("the file moves data of the stack: deploy it first")
+		return errors.New("the Compose file has changes that copy or move the stack's data: run 'skep stack deploy' first")
 	}
 	all := converted.objects
 	spec := all.Services[slices.IndexFunc(all.Services, func(s swarm.ServiceSpec) bool { return s.Name == name })]

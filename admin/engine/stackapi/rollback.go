@@ -26,9 +26,9 @@ import (
 )
 
 // rollBack returns a stack to an earlier release. A rollback is itself a new release, with the specs and the file of
-// the earlier one, so it is planned, checked and carried out like a deploy.
+// the earlier one, so it is planned, checked and run like a deploy.
 func (a *API) rollBack(ctx context.Context, stack string, req api.RollbackRequest) (api.ReleaseReply, error) {
-	return replanning(func() (api.ReleaseReply, error) { return a.planRollback(ctx, stack, req) })
+	return retryStalePlans(func() (api.ReleaseReply, error) { return a.planRollback(ctx, stack, req) })
 }
 
 func (a *API) planRollback(ctx context.Context, stack string, req api.RollbackRequest) (reply api.ReleaseReply, _ error) {
@@ -41,8 +41,8 @@ func (a *API) planRollback(ctx context.Context, stack string, req api.RollbackRe
 		return reply, err
 	}
 	last := s.LastRelease(stack)
-	isUnderWay := last.Outcome == object.Deploying && last.Origin == cmp.Or(target.Origin, target.Number)
-	if isUnderWay && !req.StopJobs {
+	isRunning := last.Outcome == object.Deploying && last.Origin == cmp.Or(target.Origin, target.Number)
+	if isRunning && !req.StopJobs { // the same rollback is already running, so the client can follow that one
 		return api.ReleaseReply{Number: last.Number, To: target.Number, Steps: release.Planned{Release: last}.Steps()}, nil
 	}
 	// Add the specs of the services that ran at the time, but were not in that release's file.
@@ -52,11 +52,11 @@ func (a *API) planRollback(ctx context.Context, stack string, req api.RollbackRe
 		return reply, fmt.Errorf("nothing is rolled back to release %d: %w", target.Number, err)
 	}
 	if numberOf(plan.State.LastRelease(stack)) != numberOf(s.LastRelease(stack)) {
-		return reply, overtaken(stack) // the target was chosen from a history that has changed since
+		return reply, stalePlanError(stack) // the target was chosen from a history that has changed since
 	}
 	r := plan.Release
 	if !req.SwitchVolumes {
-		if err = a.refuseSwitches(ctx, plan, target.Number); err != nil {
+		if err = a.rejectVolumeSwitches(ctx, plan, target.Number); err != nil {
 			return reply, err
 		}
 	}
@@ -80,13 +80,14 @@ func (a *API) planRollback(ctx context.Context, stack string, req api.RollbackRe
 	reply, err = a.record(ctx, plan, nil)
 	reply.To = target.Number
 	if target.Outcome != object.Succeeded {
-		reply.Warnings = append(reply.Warnings, fmt.Sprintf("release %d has never been seen to work: its outcome is %q", target.Number, target.Outcome))
+		reply.Warnings = append(reply.Warnings, fmt.Sprintf("release %d is not known to work: its outcome is %q", target.Number, target.Outcome))
 	}
 	return reply, err
 }
 
-// refuseSwitches returns an error if a rollback would take a service from its data to older data.
-func (a *API) refuseSwitches(ctx context.Context, plan swarmapi.CheckedPlan, target uint64) error {
+// rejectVolumeSwitches returns an error if a rollback would switch a service from its current data to older data.
+// Leaving a volume that no task has written to loses nothing, and is allowed.
+func (a *API) rejectVolumeSwitches(ctx context.Context, plan swarmapi.CheckedPlan, target uint64) error {
 	stack := plan.Release.Stack
 	var switches []string
 	for _, s := range release.VolumeSwitches(plan.Release, swarmstate.Stack(plan.State, stack)) {
@@ -98,15 +99,16 @@ func (a *API) refuseSwitches(ctx context.Context, plan swarmapi.CheckedPlan, tar
 		return nil
 	}
 	return errkind.Errorf(errdefs.ErrFailedPrecondition, "nothing is rolled back: %s, which is missing everything written since. "+
-		"To keep the current data, deploy the earlier code with the current volumes. To use the old data, run 'skep stack rollback --switch-volumes %s %d'",
+		"To keep the current data, deploy the older code with the current volumes. To use the old data, run 'skep stack rollback --switch-volumes %s %d'",
 		strings.Join(switches, ", and "), stack, target)
 }
 
-// isUnwritten reports whether a volume is known to have nothing but what a deploy has put there, as a folder of code has.
+// isUnwritten reports whether a volume is known to contain only what deploys have put there, as is typical for a
+// directory of source code.
 func (a *API) isUnwritten(ctx context.Context, volume string) bool {
 	ctx, cancel := context.WithTimeout(ctx, compareTimeout)
 	defer cancel()
-	// Only admins may compare a volume. The question changes nothing, and an operator learns only this result.
+	// Only admins may compare a volume. The query changes nothing, and an operator learns only this result.
 	caller := admin.Caller(ctx)
 	caller.Role = admin.Admin
 	var state filetree.State
@@ -119,28 +121,28 @@ func targetOf(s *store.Snapshot, stack string, req api.RollbackRequest) (*object
 	history := s.History(stack)
 	if len(history) == 0 {
 		why := cmp.Or(whyNotStored(s), api.NoReleases)
-		return nil, errkind.Errorf(errdefs.ErrNotFound, "stack %.200s has no releases: %s. skep service rollback takes one service back", stack, why)
+		return nil, errkind.Errorf(errdefs.ErrNotFound, "stack %.200s has no releases: %s. To roll back a single service, run 'skep service rollback'", stack, why)
 	}
 	if req.From != 0 && req.From != history[len(history)-1].Number {
-		return nil, overtaken(stack)
+		return nil, stalePlanError(stack)
 	}
 	if req.To == 0 {
 		if previous, doubt := release.RollbackTarget(swarmstate.Stack(s, stack)); previous != nil {
 			if doubt != "" {
-				return nil, errkind.Errorf(errdefs.ErrFailedPrecondition, "nothing is rolled back, because %s. Name a release: skep stack rollback %s RELEASE", doubt, stack)
+				return nil, errkind.Errorf(errdefs.ErrFailedPrecondition, "nothing is rolled back, because %s. Specify a release with 'skep stack rollback %s RELEASE'", doubt, stack)
 			}
 			return previous, nil
 		}
 		why := "has no earlier release that worked"
 		if last := history[len(history)-1]; last.Origin != 0 && last.Outcome == object.Succeeded {
-			why = fmt.Sprintf("is already as in release %d, and keeps no earlier one that worked", last.Origin)
+			why = fmt.Sprintf("is already rolled back to release %d, and its history has no earlier release that worked", last.Origin)
 		}
-		return nil, errkind.Errorf(errdefs.ErrFailedPrecondition, "stack %s %s: skep stack history %[1]s shows those that you can name", stack, why)
+		return nil, errkind.Errorf(errdefs.ErrFailedPrecondition, "stack %s %s: run 'skep stack history %[1]s' to list the releases that you can specify", stack, why)
 	}
 	if r, ok := s.Releases.Get(object.ReleaseID(stack, req.To)); ok {
 		return r, nil
 	}
-	return nil, errkind.Errorf(errdefs.ErrNotFound, "stack %s has no release %d: skep stack history %[1]s shows those that it keeps", stack, req.To)
+	return nil, errkind.Errorf(errdefs.ErrNotFound, "stack %s has no release %d: run 'skep stack history %[1]s' to list its releases", stack, req.To)
 }
 
 // loginFor returns the registry login to send with the spec of an earlier step. If the service has a login for the

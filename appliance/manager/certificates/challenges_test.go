@@ -42,7 +42,7 @@ func TestRun_FollowsARedirectAsTheAuthorityDoes(t *testing.T) {
 	secure := &httptest.Server{Listener: l, Config: &http.Server{Handler: toProxy}}
 	for to, want := range map[string]string{
 		"http://" + shop + "PATH":        "in a loop",
-		"https://" + shop + ":8443PATH":  "only to names, on the ports 80 and 443",
+		"https://" + shop + ":8443PATH":  "only to host names, on ports 80 and 443",
 		"https://" + shop + "/login?a=b": "to another path at https://" + shop + ";",
 	} {
 		if location.Store(&to); secure.URL == "" {
@@ -130,14 +130,14 @@ func TestRun_ValidatesByDNS(t *testing.T) {
 	}
 	r.useKey("acme:d3Jvbmc=")
 	r.lead(r.Local)
-	if c := r.fails(shop, "another secret for the key"); strings.Contains(c.Error, "d3Jvbmc") {
+	if c := r.fails(shop, "a different secret for this key"); strings.Contains(c.Error, "d3Jvbmc") {
 		t.Errorf("the error has the secret: %s", c.Error)
 	}
 	r.useKey(pebbletest.KnotKey)
 	for _, host := range hosts {
 		verify(t, r.await("auto/"+host, "a certificate for "+host, tidied), strings.Replace(host, "*", "any", 1), r.pebble.Root(t))
 	}
-	r.fails(away, "DNS does not answer for away.example.net") // Knot is no resolver
+	r.fails(away, "no DNS response for away.example.net") // Knot is no resolver
 	if shared, aliased := r.values("_acme-challenge.example.com"), r.values("shop.acme.example.com"); shared != 1 || aliased != 0 {
 		t.Errorf("the records are left with %d and %d values", shared, aliased)
 	}

@@ -1,7 +1,7 @@
-// Package sqlitewal writes the transactions in a write-ahead log of SQLite to their database, as
-// SQLite does when its last connection closes (https://www.sqlite.org/fileformat2.html#walformat).
+// Package sqlitewal checkpoints a SQLite write-ahead log: it writes the log's transactions to the database, as SQLite
+// does when its last connection closes (https://www.sqlite.org/fileformat2.html#walformat).
 //
-// It does not lock the database. The caller knows that the program which wrote the log has ended.
+// It does not lock the database. The caller must ensure that the program that wrote the log has exited.
 package sqlitewal
 
 import (
@@ -44,7 +44,7 @@ func Merge(db *os.File, log io.ReaderAt) error {
 	// Reserve the space first. A disk that fills up halfway would leave a mix of old and new pages.
 	size := c.pages * c.pageSize
 	if err = unix.Fallocate(int(db.Fd()), unix.FALLOC_FL_KEEP_SIZE, 0, size); err != nil && !errors.Is(err, unix.EOPNOTSUPP) {
-		return fmt.Errorf("make room in the database: %w", err)
+		return fmt.Errorf("allocate disk space for the database: %w", err)
 	}
 	page := make([]byte, c.pageSize)
 	for number, offset := range c.offsets {
