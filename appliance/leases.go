@@ -21,7 +21,7 @@ func (w *workloads) leaveSwarm(ctx context.Context) {
 	}
 }
 
-// closedToWriters says whether nothing may begin to write to a volume of the swarm.
+// closedToWriters says whether nothing may begin to write to a swarm volume.
 func (w *workloads) closedToWriters(id string) bool {
 	return w.machine.leases().Lapsed(id) || w.volumeHost != nil && w.volumeHost.ShutsDown()
 }

@@ -7,7 +7,7 @@ import (
 	"skep/store/object"
 )
 
-// These types show a volume of the swarm to clients; [object.Volume] is the stored record, and explains the fields
+// These types show a swarm volume to clients; [object.Volume] is the stored record, and explains the fields
 // that they share. The terms are:
 //
 //   - home: the node that has the volume's data, and runs its tasks. The epoch grows each time a node becomes the
@@ -17,7 +17,7 @@ import (
 //   - target: the storage to which backups are written, described by a secret.
 //   - proved: a backup that has passed a verification. A flaw is a known defect of a backup, such as being empty.
 
-// Volume is a volume of the swarm.
+// Volume is a swarm volume.
 type Volume struct {
 	ID, Name string
 	// State is one word or a few, such as "ready" or "home down".

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// A volume of the swarm has its data on one node, its home, and may have a standby copy on another. If the home is
+// A swarm volume has its data on one node, its home, and may have a standby copy on another. If the home is
 // lost, a promotion makes that copy the volume's data. With the option failover, the leader promotes it without a
 // user. The copy lags behind, so the last writes are lost; MaxLoss is the longest such period that the user allows.
 

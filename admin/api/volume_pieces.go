@@ -2,7 +2,7 @@ package api
 
 import "time"
 
-// A volume of the swarm leaves data on several nodes: the live directory on its home node, standby copies, the home's
+// A swarm volume leaves data on several nodes: the live directory on its home node, standby copies, the home's
 // last snapshot (the mirror), and directories that were set aside when other data replaced them. Each such directory
 // is a "piece". "skep volume ls --all" lists them, and a user names one by its ID to promote it, which makes it the
 // volume's data, or to discard it.

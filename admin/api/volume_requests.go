@@ -2,7 +2,7 @@ package api
 
 import "time"
 
-// These are the bodies of the requests below /skep/volumes/{name}. A volume of the swarm has its data on one node,
+// These are the bodies of the requests below /skep/volumes/{name}. A swarm volume has its data on one node,
 // its home. A promotion replaces that data, usually because the home is lost: with another directory on some node (a
 // [Piece]), with a backup, or with nothing.
 //
@@ -10,7 +10,7 @@ import "time"
 // client shows that to the user. For a promotion, the client then sends the same [Promotions] back as the
 // confirmation.
 
-// AdoptRequest makes a node's local volume a volume of the swarm.
+// AdoptRequest makes a node's local volume a swarm volume.
 type AdoptRequest struct {
 	Node    string
 	Options map[string]string
@@ -99,7 +99,7 @@ type RestoreRequest struct {
 	Snapshot string
 	// As is the name of a new volume, and From that of a target's secret.
 	Node, As, From string
-	// ThisVolumeOnly loads a dump although the service writes to other volumes of the swarm, too.
+	// ThisVolumeOnly loads a dump although the service writes to other swarm volumes, too.
 	ThisVolumeOnly bool `json:",omitempty"`
 	// Together also restores the volumes that are backed up with this one, from the same instant.
 	Together bool `json:",omitempty"`

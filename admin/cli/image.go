@@ -98,7 +98,7 @@ func (o *imageFiles) read(warnings io.Writer) (files []diskimage.File, check fun
 		}
 		name := filepath.Base(path)
 		if slices.ContainsFunc(files, func(f diskimage.File) bool { return strings.EqualFold(f.Name, name) }) || strings.HasPrefix(strings.ToLower(name), imageNodeFile) {
-			return nil, nil, fmt.Errorf("--file %s: there is another file of that name", path)
+			return nil, nil, fmt.Errorf("--file %s: another --file has the same name", path)
 		}
 		files = append(files, diskimage.File{Name: name, Data: data})
 	}

@@ -42,7 +42,7 @@ func TestImage_SaysWhatIsWrongBeforeItTouchesADisk(t *testing.T) {
 		{"config disk.img --config admin.yaml --client-ca " + ca, "--client-ca: admin.yaml already has an admin section", 1},
 		{"config disk.img --config good.yaml --client-ca no.pem", "--client-ca: no.pem: contains no certificate", 1},
 		{"config disk.img --client-ca " + ca, "--client-ca needs --config", 1},
-		{"config disk.img --config good.yaml --file good.yaml --file good.yaml", "there is another file of that name", 1},
+		{"config disk.img --config good.yaml --file good.yaml --file good.yaml", "another --file has the same name", 1},
 	} {
 		got := run(t, cli.Config{}, append([]string{"image"}, strings.Fields(tt.args)...)...)
 		if got.code != tt.code || !strings.Contains(got.stderr, tt.want) {

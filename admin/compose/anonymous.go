@@ -122,7 +122,7 @@ func (r *anonymous) nameVolume(s *types.ServiceConfig, target string) {
 	const emptied = "%s is an anonymous volume, which is emptied whenever the task is replaced"
 	deployedMount, alreadyNamed := r.runningMount(s, target)
 	first := name + ".1" // the volume of the first replica
-	// A volume of that name may be left from an earlier deployment, as a volume of the swarm or as a local one.
+	// A volume of that name may be left from an earlier deployment, as a swarm volume or as a local one.
 	ofSwarm, local := false, false
 	if !alreadyNamed && r.stack.swarm.HasVolume != nil {
 		ofSwarm, local = r.stack.swarm.HasVolume(first)
@@ -155,7 +155,7 @@ func (r *anonymous) nameVolume(s *types.ServiceConfig, target string) {
 	case strings.HasPrefix(s.Deploy.Mode, "global"): // it has no slots, and one local volume on each node
 		config.Name = name
 	case ofSwarm, HasOneTask(s) && r.stack.swarm.UpToDate && !local:
-		// A volume of the swarm holds its task on one node. Replicas get local volumes instead, so that
+		// A swarm volume holds its task on one node. Replicas get local volumes instead, so that
 		// they can start elsewhere when their node is lost.
 		config.Driver = object.VolumeDriver
 	}

@@ -49,7 +49,7 @@ type Config struct {
 	TaskLogs   hostapi.TaskLogs
 	Host       hostapi.Host
 	Events     *eventlog.Journal
-	// VolumeBackups lists the backups of a volume of the swarm. It may be nil.
+	// VolumeBackups lists the backups of a swarm volume. It may be nil.
 	VolumeBackups volumeapi.ListBackups
 	// VolumePieces lists the data of volumes on a node. It may be nil.
 	VolumePieces volumeapi.ListPieces

@@ -138,7 +138,7 @@ func unbuilt(request, text string) func(t *testing.T) {
 	}
 }
 
-// volumeBody refuses volumes of the swarm; a node's have a table.
+// volumeBody refuses swarm volumes; a node's have a table.
 func volumeBody(t *testing.T) {
 	t.Helper()
 	table("exec/containers/fieldsendpoint_test.go", "volume.CreateRequest")(t)

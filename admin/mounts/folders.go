@@ -197,7 +197,7 @@ func (v *Folder) setOptions(in Input) error {
 	}
 	options := in.Project.Folders[v.Source].Options
 	wasLocal := slices.ContainsFunc(v.Mounts, func(m *Path) bool { return m.Earlier.As == object.MountLocal && m.Earlier.Data == v.Name })
-	// A volume of the swarm is on one node, so for a global service each node gets an empty local volume instead.
+	// A swarm volume is on one node, so for a global service each node gets an empty local volume instead.
 	if i := slices.IndexFunc(v.Services(), isGlobal); i >= 0 {
 		needsFiles := slices.ContainsFunc(v.Mounts, func(m *Path) bool {
 			isSubpath := m.Source != v.Source

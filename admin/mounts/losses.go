@@ -65,7 +65,7 @@ const (
 )
 
 // Losses describes each mount at which a service would lose its data, or get nothing in place of its files. The
-// project must have been rewritten. inspect is called for volumes of the swarm that tasks may have used.
+// project must have been rewritten. inspect is called for swarm volumes that tasks may have used.
 func Losses(in Input, p Plan, inspect func(volume string) Content) (losses []string) {
 	for _, l := range succession(in).Losses() {
 		if slices.ContainsFunc(p.Folders, func(v *Folder) bool { return v.takesOver(l) }) {

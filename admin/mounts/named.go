@@ -110,7 +110,7 @@ func (v *Named) errMissing(s *Swarm) error {
 }
 
 // linked returns the services that have to run on the node of a volume: its users, those that share
-// another volume of the swarm with one of them, and so on.
+// another swarm volume with one of them, and so on.
 func (v *Named) linked(all []*Named) []*types.ServiceConfig {
 	list := slices.Clone(v.users)
 	for i := 0; i < len(list); i++ {

@@ -19,7 +19,7 @@ import (
 // each writer gets a label that lists its "partners", the services that may write to the volume at the same time.
 // Managers below [VersionsLevel] do not know that label, and get the option shared instead.
 
-// sharing is a volume of the swarm, with the services that mount it writable in the file.
+// sharing is a swarm volume, with the services that mount it writable in the file.
 type sharing struct {
 	volume  string
 	writers []*types.ServiceConfig

@@ -27,7 +27,7 @@ type Swarm struct {
 	Services map[string]swarm.ServiceSpec
 	Decided  []object.MountDecision
 	Nodes    []*Node
-	// Volumes has all volumes of the swarm, and Secrets those of the stack, by name.
+	// Volumes has all swarm volumes, and Secrets those of the stack, by name.
 	Volumes map[string]Record
 	Secrets map[string]swarm.Secret
 	// Local says which nodes have the volumes of [NamedVolumes] as local ones.
@@ -57,7 +57,7 @@ func NewSwarm(stack string, known *api.StackSwarm) *Swarm {
 	return s
 }
 
-// Record describes a volume of the swarm. It is zero if there is none.
+// Record describes a swarm volume. It is zero if there is none.
 type Record struct {
 	// Filled is set unless it waits for its first files, and Homeless if no node has it yet.
 	Exists, Filled, Homeless bool

@@ -145,7 +145,7 @@ const (
 	HomesFilling        Kind = "homes-filling"
 	StrayFiles          Kind = "stray-files"
 
-	// Volumes of the swarm.
+	// Swarm volumes.
 	VolumeNotRemoved    Kind = "volume-not-removed"
 	VolumeRival         Kind = "volume-rival"
 	VolumeHomeLost      Kind = "volume-home-lost"

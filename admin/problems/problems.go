@@ -59,7 +59,7 @@ type Facts struct {
 	LeftVolumes []object.LeftVolume
 	// Splits are the local volumes and directories of which services use different copies.
 	Splits []Split
-	// Volumes are the volumes of the swarm; empty on workers.
+	// Volumes are the swarm volumes; empty on workers.
 	Volumes []api.Volume
 	// FormerUses are the services that a deploy has left with earlier data.
 	FormerUses []FormerUse

@@ -123,7 +123,7 @@ func updateFailures(s swarm.Service, tasks []swarm.Task, now time.Time) []string
 // CutOff is a task that is kept on a node that is down, because it can run nowhere else.
 type CutOff struct {
 	ServiceID string
-	// Node is a name, and Volume that of a volume of the swarm which the task mounts, if there is one.
+	// Node is a name, and Volume that of a swarm volume which the task mounts, if there is one.
 	Node, Volume string
 }
 

@@ -14,7 +14,7 @@ func strays(f Facts) (all []Problem) {
 	return all
 }
 
-// Diverged is a local volume with data that a volume of the swarm may lack.
+// Diverged is a local volume with data that a swarm volume may lack.
 type Diverged struct {
 	// From is the name of that volume, and Path the directory with the data.
 	Name, From, Path string

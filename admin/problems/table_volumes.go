@@ -4,7 +4,7 @@ package problems
 // [Definition]. Sentence is the message of "skep status": {} stands for the subject's name, and the check that finds
 // the problem supplies the values of the % verbs to [New]. Meaning and the titles go into the manual.
 //
-// A volume of the swarm has its data on one node, its home, and may have standby copies on others. A promotion makes
+// A swarm volume has its data on one node, its home, and may have standby copies on others. A promotion makes
 // a copy the volume's data. Data that was replaced is "set aside": the node keeps it as a local volume. A target is
 // the storage to which backups are written.
 var volumeGroups = []group{

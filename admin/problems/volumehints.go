@@ -11,7 +11,7 @@ import (
 	"skep/admin/api"
 )
 
-// A volume of the swarm has its data on one node, its home. When that data is unavailable, the user needs to know
+// A swarm volume has its data on one node, its home. When that data is unavailable, the user needs to know
 // which other data exists, and which command brings the service back. This file adds that advice to the volume's
 // problem. The usual command is "skep volume promote", which replaces the data with a standby copy or a backup.
 

@@ -24,7 +24,7 @@ const (
 	electionTimeout = 15 * time.Second
 )
 
-// MaintenanceVolumes has the volumes of the swarm whose home is this node.
+// MaintenanceVolumes has the swarm volumes whose home is this node.
 type MaintenanceVolumes interface {
 	BeginShutdown(powersOff bool)
 	Shutdown() *volumes.Shutdown

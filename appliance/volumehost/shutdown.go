@@ -24,7 +24,7 @@ func (l *leases) BeginShutdown(powersOff bool) {
 	l.shutdown.CompareAndSwap(nil, &shutdown{powersOff: powersOff, stopped: map[string]int64{}})
 }
 
-// ShutsDown reports whether the machine is ending. Nothing may then begin to write to a volume of the swarm.
+// ShutsDown reports whether the machine is ending. Nothing may then begin to write to a swarm volume.
 func (l *leases) ShutsDown() bool { return l.shutdown.Load() != nil }
 
 // Shutdown returns how far the writers of the homes have stopped, and tells the leases. It returns nil unless the machine

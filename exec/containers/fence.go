@@ -59,7 +59,7 @@ func runs(visits []*volumes.Visit, volume string) []*volumes.Visit {
 	return slices.DeleteFunc(visits, func(v *volumes.Visit) bool { return !v.Runs || !v.Writes[volume] })
 }
 
-// hasGrant reports whether a container mounts the named volume as a volume of the swarm, and not as a local one.
+// hasGrant reports whether a container mounts the named volume as a swarm volume, and not as a local one.
 func hasGrant(c *instance, volume string) bool {
 	return slices.ContainsFunc(c.Record().Extra.Volumes, func(g volumes.Grant) bool { return g.Name == volume })
 }

@@ -93,7 +93,7 @@ func (c *instance) leaveVolumes(store *volumes.Store) {
 	}
 }
 
-// bindHomes ties a new container to the volumes of the swarm that it names, so that it never starts
+// bindHomes ties a new container to the swarm volumes that it names, so that it never starts
 // with another volume of the same name.
 func bindHomes(store *volumes.Store, r *record.Container) {
 	for i, m := range r.Mounts {

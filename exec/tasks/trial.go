@@ -28,13 +28,13 @@ type Trial struct {
 	c        *Controller
 }
 
-// Scratch is the local volume that a trial mounts in place of a volume of the swarm.
+// Scratch is the local volume that a trial mounts in place of a swarm volume.
 type Scratch struct {
 	// Name is the name of the scratch volume, and also of the container. Replaces is the name of the real volume.
 	// Labels are the container's labels.
 	Name, Replaces string
 	Labels         map[string]string
-	// Others has the scratch volumes that stand for further volumes of the swarm, by the names of those.
+	// Others has the scratch volumes that stand for further swarm volumes, by the names of those.
 	Others map[string]string
 }
 

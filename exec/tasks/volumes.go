@@ -11,7 +11,7 @@ import (
 	"skep/store/object"
 )
 
-// grants returns the volumes of the swarm that a task was assigned with.
+// grants returns the swarm volumes that a task was assigned with.
 func grants(t *object.Task) (list []volumes.Grant) {
 	for _, v := range t.Volumes {
 		list = append(list, volumes.Grant(v))

@@ -14,7 +14,7 @@ import (
 	"skep/store/errkind"
 )
 
-// Grant is a volume of the swarm as a container may mount it.
+// Grant is a swarm volume as a container may mount it.
 type Grant struct {
 	Name, ID string
 	// Epoch is 0 for a container that takes the home in any epoch.

@@ -29,13 +29,13 @@ const (
 // RestoringFile may lie beside the data of an unpacked backup that is not whole.
 const RestoringFile = "restoring"
 
-// Ref names a volume of the swarm at an epoch.
+// Ref names a swarm volume at an epoch.
 type Ref struct {
 	ID, Name string
 	Epoch    uint64
 }
 
-// Role is what a directory is to a volume of the swarm.
+// Role is what a directory is to a swarm volume.
 type Role string
 
 // The roles. Only a home, closed or not, is among the node's volumes.
@@ -65,7 +65,7 @@ type claim struct {
 	Seal Seal `json:",omitzero"`
 }
 
-// Held is a directory of a volume of the swarm.
+// Held is a directory of a swarm volume.
 type Held struct {
 	Ref
 	Role Role

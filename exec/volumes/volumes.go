@@ -34,7 +34,7 @@ type Config struct {
 	Node    func() string
 	// Rehearsal reports whether the node's swarm was restored for practice. It may be nil.
 	Rehearsal func() bool
-	// Lapsed reports whether no writer of a volume of the swarm may start any more, by its ID. It may be nil.
+	// Lapsed reports whether no writer of a swarm volume may start any more, by its ID. It may be nil.
 	Lapsed func(id string) bool
 	// CheckDisk returns an error while the disk of a volume is absent, by the volume's name. It may be nil.
 	CheckDisk func(name string) error
@@ -84,7 +84,7 @@ type metadata struct {
 	Name            string
 	Created         time.Time
 	Labels, Options map[string]string `json:",omitempty"`
-	// Swarm is set for a directory of a volume of the swarm. It is replaced, never changed.
+	// Swarm is set for a directory of a swarm volume. It is replaced, never changed.
 	Swarm *claim `json:",omitempty"`
 	// DivergedFrom is the name that a volume had before it was set aside.
 	DivergedFrom string `json:",omitempty"`

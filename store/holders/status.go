@@ -23,6 +23,9 @@ type Status struct {
 	Epoch  uint64
 	// Lacks says what does not answer at the address. Problems are those of Lacks that the user has not chosen.
 	Lacks, Problems []string
+	// Codes identify the Problems, in the same order. They are the sentences of version 1.1.0: the keys of alerts and
+	// acknowledgements are made from them, so they must not change.
+	Codes []string
 	// Reasons say why other nodes do not take the address, if there are Problems.
 	Reasons []string
 }
@@ -34,7 +37,7 @@ func StatusOf(s *store.Snapshot, a *object.Address) Status {
 		st.Holder = Name(n)
 		st.judge(s, a, n)
 	} else {
-		st.lack("no node holds it", true)
+		st.lack("no node has it", "no node holds it", true)
 	}
 	if len(st.Problems) > 0 {
 		st.Reasons = reasons(s, a)
@@ -42,25 +45,28 @@ func StatusOf(s *store.Snapshot, a *object.Address) Status {
 	return st
 }
 
-func (st *Status) lack(text string, problem bool) {
+func (st *Status) lack(code, text string, problem bool) {
 	st.Lacks = append(st.Lacks, text)
 	if problem {
 		st.Problems = append(st.Problems, text)
+		st.Codes = append(st.Codes, code)
 	}
 }
 
 func (st *Status) judge(s *store.Snapshot, a *object.Address, holder *object.Node) {
 	eligible := Eligible(s, a)
 	if Drained(holder) {
-		st.lack("the node that holds it is drained", true)
+		st.lack("its holder is drained", "the node that holds it is drained", true)
 	}
 	if httproute.Proxy(s) != nil && !httproute.Runs(s, holder) {
 		avoidable := slices.ContainsFunc(eligible, func(n *object.Node) bool { return httproute.Runs(s, n) })
-		st.lack("the node that holds it does not run the proxy, so HTTP routes do not respond at this address", avoidable || len(a.Constraints) == 0)
+		st.lack("its holder does not run the proxy, so routes do not answer there",
+			"the node that holds it does not run the proxy, so HTTP routes do not respond at this address", avoidable || len(a.Constraints) == 0)
 	}
 	if !manages(holder) {
 		avoidable := slices.ContainsFunc(eligible, func(n *object.Node) bool { return manages(n) && Fitness(s, n) > Fitness(s, holder) })
-		st.lack("the node that holds it is a worker, so swarm commands sent to this address fail", avoidable)
+		st.lack("its holder is a worker, so commands for the swarm fail there",
+			"the node that holds it is a worker, so swarm commands sent to this address fail", avoidable)
 	}
 }
 

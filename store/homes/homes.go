@@ -23,7 +23,7 @@ import (
 	swarmvolumes "skep/store/volumes"
 )
 
-// VolumesOf is [Volumes] for a task, without volumes of the swarm. It is empty
+// VolumesOf is [Volumes] for a task, without swarm volumes. It is empty
 // unless the task's service is replicated.
 func VolumesOf(s *store.Snapshot, t *object.Task) []string {
 	if t.Slot <= 0 || t.JobIteration != nil {

@@ -51,7 +51,7 @@ func LocalData(s *store.Snapshot, svc *object.Service) []string {
 	return slices.DeleteFunc(unguarded(s, svc), func(name string) bool { return !slices.Contains(tied, name) })
 }
 
-// unguarded is [writtenAlone] without the volumes of the swarm, which refuse a second writer unless they are shared.
+// unguarded is [writtenAlone] without the swarm volumes, which refuse a second writer unless they are shared.
 func unguarded(s *store.Snapshot, svc *object.Service) []string {
 	const firstSlot = 1 // all slots have the same mounts
 	uses := swarmvolumes.UsesIn(s, svc, firstSlot)

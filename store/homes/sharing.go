@@ -79,7 +79,7 @@ func (sh *Sharing) shared(svc *object.Service, m mount.Mount) string {
 	case m.Type == mount.TypeBind && !single(svc): // see [followed]
 		return ""
 	}
-	// A field that is left after this expansion differs from slot to slot, or from node to node. A volume of the swarm
+	// A field that is left after this expansion differs from slot to slot, or from node to node. A swarm volume
 	// is not local data.
 	name = expand(name, map[string]string{".Service.Name": svc.Spec.Name, ".Service.ID": svc.ID})
 	if field.MatchString(name) || swarmvolumes.Named(sh.snap, name) != nil {

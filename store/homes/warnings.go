@@ -76,8 +76,8 @@ func MoveWarnings(s *store.Snapshot, spec swarm.ServiceSpec) []string {
 		spec.Name, labelspec.DescribeData(local[0]), object.VolumeDriver, labelspec.Anywhere)}
 }
 
-// becomesSwarmVolume reports whether a deploy means name to be a volume of the swarm. Its client asks for a plan before
-// it creates that volume, so the mounts still look local. But only for a volume of the swarm does it list the writers.
+// becomesSwarmVolume reports whether a deploy means name to be a swarm volume. Its client asks for a plan before
+// it creates that volume, so the mounts still look local. But only for a swarm volume does it list the writers.
 func becomesSwarmVolume(drafts []*object.Service, name string) bool {
 	return slices.ContainsFunc(drafts, func(svc *object.Service) bool {
 		_, listed := swarmvolumes.PartnersOf(svc, name)
@@ -202,7 +202,7 @@ func (sh *Sharing) splitting(svc *object.Service, name string) string {
 }
 
 // destinations returns the nodes on which the tasks of a service may be after a deploy. A single task stays with its
-// volume of the swarm, or else with its local data. Other tasks may be on any node that they can run on.
+// swarm volume, or else with its local data. Other tasks may be on any node that they can run on.
 func (sh *Sharing) destinations(svc *object.Service) (nodes []string) {
 	if object.ScaledToZero(&svc.Spec) {
 		return nil

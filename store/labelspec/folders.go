@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// A deploy turns each writable folder of a Compose project into a volume of the swarm. It records two facts about such
+// A deploy turns each writable folder of a Compose project into a swarm volume. It records two facts about such
 // volumes in labels: which services may write to a volume together, and which version of the folder's files each volume
 // should have. This file parses those labels.
 

@@ -9,7 +9,7 @@ type MountKind string
 const (
 	// MountFiles are read-only files that travel with the service.
 	MountFiles MountKind = "files"
-	// MountVolume is a volume of the swarm, or a path in one.
+	// MountVolume is a swarm volume, or a path in one.
 	MountVolume MountKind = "volume"
 	// MountBind is a path of some nodes.
 	MountBind MountKind = "bind"

@@ -322,7 +322,7 @@ type Task struct {
 	// Leaving is set if the task is stopping although the swarm did not request
 	// it. Its node then balances no new connections to it.
 	Leaving bool `cbor:"15,keyasint,omitempty"`
-	// Volumes are the volumes of the swarm that the task mounts, as they were when it was assigned.
+	// Volumes are the swarm volumes that the task mounts, as they were when it was assigned.
 	Volumes []TaskVolume `cbor:"16,keyasint,omitempty" format:"3"`
 	// Await is only in the copy that is sent to the task's node, so it works at any level of the swarm.
 	Await *Await `cbor:"17,keyasint,omitempty" format:"4"`

@@ -8,7 +8,7 @@ const KindVolume Kind = "volume"
 // VolumeDriver is the name of the driver of the swarm's volumes.
 const VolumeDriver = "skep"
 
-// Volume is the record of a volume of the swarm. Its data is on one node, the home. Package
+// Volume is the record of a swarm volume. Its data is on one node, the home. Package
 // store/volumes has the rules for reading and changing a record. All times are Unix nanoseconds.
 type Volume struct {
 	ID string `format:"3"`
@@ -221,7 +221,7 @@ func (v *Volume) Metadata() *swarm.Meta { return &v.Meta }
 // Clone implements [Object].
 func (v *Volume) Clone() Object { return deepCopy(v) }
 
-// TaskVolume is a volume of the swarm as a task may mount it. The node mounts it only if its disk
+// TaskVolume is a swarm volume as a task may mount it. The node mounts it only if its disk
 // has the same ID and epoch.
 type TaskVolume struct {
 	Name, ID string

@@ -73,7 +73,7 @@ func CheckRoom(s *store.Snapshot, n int) error {
 	return nil
 }
 
-// Concerns reports whether a service may mount a volume of the swarm.
+// Concerns reports whether a service may mount a swarm volume.
 func Concerns(s *store.Snapshot, svc *object.Service) bool {
 	return slices.ContainsFunc(mountsOf(svc), func(m mount.Mount) bool {
 		// A mount with any driver means the swarm's volume, if its name has a record.
@@ -90,12 +90,12 @@ type declaration struct {
 	before, others Claims
 	// planned is the argument of [Declare].
 	planned map[string]*object.Volume
-	// edits has one for each volume of the swarm that svc mounts, by its name. order has the same ones.
+	// edits has one for each swarm volume that svc mounts, by its name. order has the same ones.
 	edits map[string]*Edit
 	order []*Edit
 }
 
-// Declare returns an edit for each volume of the swarm that svc mounts, or refuses the service.
+// Declare returns an edit for each swarm volume that svc mounts, or refuses the service.
 // old is the service before, or nil. others are all other services. planned has records by their names, as the earlier
 // steps of a stack's plan would leave them. It is nil outside of a plan.
 func Declare(s *store.Snapshot, old, svc *object.Service, others []*object.Service, planned map[string]*object.Volume) ([]*Edit, error) {

@@ -1,6 +1,6 @@
 package volumes
 
-// Two programs that write to one volume can corrupt it, so a volume of the swarm allows one writer unless it has the
+// Two programs that write to one volume can corrupt it, so a swarm volume allows one writer unless it has the
 // option shared. Under Compose, however, all services that mount a volume in one file may write to it.
 //
 // A deploy allows the same without opening the volume to other services. It lists each service's fellow writers, its

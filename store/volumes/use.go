@@ -12,7 +12,7 @@ import (
 	"skep/store/object"
 )
 
-// Format is the format level of a node that can have volumes of the swarm.
+// Format is the format level of a node that can have swarm volumes.
 const Format object.Format = 3
 
 // LineageFormat is the format level of a node whose directories have lineages, and that can verify a
@@ -36,14 +36,14 @@ func Named(s *store.Snapshot, name string) *object.Volume {
 	return nil
 }
 
-// OfDriver reports whether a mount asks for a volume of the swarm by its driver.
+// OfDriver reports whether a mount asks for a swarm volume by its driver.
 func OfDriver(m *mount.Mount) bool {
 	o := m.VolumeOptions
 	namesDriver := o != nil && o.DriverConfig != nil && o.DriverConfig.Name == object.VolumeDriver
 	return m.Type == mount.TypeVolume && namesDriver
 }
 
-// Use is a mount of a volume of the swarm by the tasks of one slot.
+// Use is a mount of a swarm volume by the tasks of one slot.
 type Use struct {
 	// Name is the mount's source, with its template expanded.
 	Name  string
@@ -52,7 +52,7 @@ type Use struct {
 	Volume *object.Volume
 }
 
-// UsesOf returns the volumes of the swarm that a task mounts.
+// UsesOf returns the swarm volumes that a task mounts.
 func UsesOf(s *store.Snapshot, t *object.Task) []Use {
 	rev := s.Revision(t.ServiceID, t.SpecVersion)
 	if rev == nil {
@@ -61,7 +61,7 @@ func UsesOf(s *store.Snapshot, t *object.Task) []Use {
 	return uses(s, rev, t)
 }
 
-// UsesIn returns the volumes of the swarm that the next task in a slot of a service would mount.
+// UsesIn returns the swarm volumes that the next task in a slot of a service would mount.
 func UsesIn(s *store.Snapshot, svc *object.Service, slot int) []Use {
 	t := &object.Task{ServiceID: svc.ID, Slot: slot}
 	if object.IsJob(svc.Spec.Mode) {

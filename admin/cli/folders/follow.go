@@ -15,7 +15,7 @@ import (
 	"skep/admin/mounts"
 )
 
-// move takes a volume of the swarm along after a change of its services' placement constraints.
+// move takes a swarm volume along after a change of its services' placement constraints.
 //
 // A task can only run on its volume's home. If the constraints now rule that node out, the task would wait for ever,
 // and the user may not even know of the volume, since the file need not name it.
@@ -54,7 +54,7 @@ func planMoves(ctx context.Context, c client.APIClient, in mounts.Input) (moves 
 	return moves, nil
 }
 
-// usersOf returns the project's services that are to mount a volume of the swarm.
+// usersOf returns the project's services that are to mount a swarm volume.
 func usersOf(in mounts.Input, v api.Volume) (list []*types.ServiceConfig) {
 	for i := range in.Project.Config.Services {
 		s := &in.Project.Config.Services[i]

@@ -61,7 +61,7 @@ func (p *Plan) Send(ctx context.Context, out command.Streams, specs []swarm.Serv
 // Unsent returns the names of the secrets that the project refers to, and that [Plan.Send] would create.
 func (p *Plan) Unsent() []string { return slices.Sorted(maps.Keys(p.parts.unsent)) }
 
-// CreatesVolumes reports whether [Plan.Send] creates a volume of the swarm for a named one.
+// CreatesVolumes reports whether [Plan.Send] creates a swarm volume for a named one.
 func (p *Plan) CreatesVolumes() bool {
 	return slices.ContainsFunc(p.mounts.Named, (*mounts.Named).IsNew)
 }

@@ -20,7 +20,7 @@ import (
 	"skep/store/object"
 )
 
-// A user can turn a bind mount into a volume of the swarm, with x-skep. If the service has been writing to that
+// A user can turn a bind mount into a swarm volume, with x-skep. If the service has been writing to that
 // folder on a node, the newest data is there, and not on this machine. The new volume is therefore placed on that
 // node, and "takes" its first files from the folder. The node copies them once the old tasks have ended, so that no
 // write is missed, and the new tasks wait until then (see fill.go). The folder itself is left as it is.

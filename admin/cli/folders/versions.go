@@ -38,7 +38,7 @@ const (
 	unknown
 )
 
-// volume is a volume of the swarm, with the folder that it stands for.
+// volume is a swarm volume, with the folder that it stands for.
 type volume struct {
 	*mounts.Folder
 	// content has all files of the folder. size measures them, for a volume that has yet to get them.

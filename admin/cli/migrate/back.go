@@ -129,7 +129,7 @@ func (s *swarms) checkReturn(ctx context.Context, st *state, e *entry) error {
 	return err
 }
 
-// checkHome refuses the return of a volume of the swarm unless its present data is on the node that it
+// checkHome refuses the return of a swarm volume unless its present data is on the node that it
 // came to, and only the group mounts it. The copy reads that node's directory, which is outdated if the
 // volume has moved on. The return also removes the volume, which another service would lose.
 func checkHome(st *state, e *entry, v plan.Volume, list []api.Volume) error {

@@ -36,7 +36,7 @@ func (e engine) manager(ctx context.Context) (system.Info, error) {
 	case !info.Info.Swarm.ControlAvailable || info.Info.Swarm.Cluster == nil:
 		return info.Info, fmt.Errorf("%s at %s is not a swarm manager, or is locked", e.name, e.DaemonHost())
 	}
-	// Both speak Docker's API, but only Skep has a route for the volumes of the swarm.
+	// Both speak Docker's API, but only Skep has a route for the swarm volumes.
 	_, err = e.volumes(ctx)
 	isDocker := errors.Is(err, apiclient.ErrNoRoute)
 	isSkep := err == nil

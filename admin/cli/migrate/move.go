@@ -164,7 +164,7 @@ func (s *swarms) removeFromDocker(ctx context.Context, e *entry) error {
 	return nil
 }
 
-// place renames the last copies into local volumes of the nodes, and makes them volumes of the swarm.
+// place renames the last copies into local volumes of the nodes, and makes them swarm volumes.
 func (s *session) place(ctx context.Context, st *state, e *entry) error {
 	s.say("Creating Skep's volumes from the copies")
 	// If somebody has deployed the services to Docker again, the copies are outdated.
@@ -182,7 +182,7 @@ func (s *session) place(ctx context.Context, st *state, e *entry) error {
 	return nil
 }
 
-// adopt makes the local volume on a node a volume of the swarm.
+// adopt makes the local volume on a node a swarm volume.
 func (s *swarms) adopt(ctx context.Context, v plan.Volume, node string) error {
 	list, err := s.skep.volumes(ctx)
 	if err != nil {

@@ -42,7 +42,7 @@ refers to this volume in all services, whichever driver their mounts specify.`,
 	return cmd
 }
 
-// extendUpdate lets Docker's command for cluster volumes change the options of a volume of the swarm.
+// extendUpdate lets Docker's command for cluster volumes change the options of a swarm volume.
 func (c commands) extendUpdate(cmd *cobra.Command) {
 	var pairs, remove []string
 	dockers := cmd.RunE

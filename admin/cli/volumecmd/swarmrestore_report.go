@@ -30,7 +30,7 @@ func FinishRestore(ctx context.Context, docker command.Cli, s backup.Summary, vo
 	return ListSwarmBackups(docker.Out(), slices.Concat([]backup.Outcome{state}, outcomes, s.Outcomes), s.Rehearsal)
 }
 
-// volumeOutcomes returns an outcome for each volume of the swarm. If restore is set, it first restores those that
+// volumeOutcomes returns an outcome for each swarm volume. If restore is set, it first restores those that
 // have backups.
 func volumeOutcomes(ctx context.Context, docker command.Cli, s backup.Summary, restore bool) (outcomes []backup.Outcome) {
 	if restore {

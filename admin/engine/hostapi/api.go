@@ -30,7 +30,7 @@ type ContainerAPI struct {
 	TaskLogs TaskLogs
 	// Volatile reports whether a path of the machine is in memory. It may be nil.
 	Volatile func(path string) bool
-	// AllowMounts refuses a container because of the volumes of the swarm that it names.
+	// AllowMounts refuses a container because of the swarm volumes that it names.
 	AllowMounts func(context.Context, *container.HostConfig) error
 	Volumes     Volumes
 	// VolumesElsewhere returns those of the volumes whose data only other nodes have. It may be nil.

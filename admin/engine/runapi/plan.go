@@ -179,7 +179,7 @@ func constraintsFor(s *store.Snapshot, svc *object.Service, writes bool) (constr
 	return constraints, nil
 }
 
-// hasLocalData reports whether a service mounts a local volume or a directory of a node. Volumes of the swarm do not
+// hasLocalData reports whether a service mounts a local volume or a directory of a node. Swarm volumes do not
 // count, because the scheduler itself places a task with them.
 func hasLocalData(s *store.Snapshot, svc *object.Service) bool {
 	task := object.Copy(svc.Spec.TaskTemplate)

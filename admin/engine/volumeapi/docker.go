@@ -53,7 +53,7 @@ func (m Merged) shown(ctx context.Context) *store.Snapshot {
 	return s
 }
 
-// record returns the volume of the swarm that a name means on this node, or nil. s may be nil.
+// record returns the swarm volume that a name means on this node, or nil. s may be nil.
 func (m Merged) record(ctx context.Context, s *store.Snapshot, name string) *object.Volume {
 	if s == nil {
 		return nil

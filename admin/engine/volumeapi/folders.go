@@ -102,7 +102,7 @@ func (a *FolderAPI) routes(wrapFiles, wrapPaths func(httpapi.Handler) httpapi.Ha
 	}
 }
 
-// onHome directs a request for a volume of the swarm to the volume's home, by adding the parameter node. It leaves
+// onHome directs a request for a swarm volume to the volume's home, by adding the parameter node. It leaves
 // the request alone if that names a node already, or if this node is no manager.
 func (a *FolderAPI) onHome(h httpapi.Handler) httpapi.Handler {
 	return func(w http.ResponseWriter, r *http.Request) error {
@@ -119,7 +119,7 @@ func (a *FolderAPI) onHome(h httpapi.Handler) httpapi.Handler {
 		fills := httpapi.Flag(r, "fill") || from != ""
 		switch v := volumes.Named(s, name); {
 		case v == nil:
-			// It is no volume of the swarm, so the request means a local volume of this node.
+			// It is no swarm volume, so the request means a local volume of this node.
 		case v.Home == "":
 			return errkind.Errorf(errdefs.ErrConflict, "volume %s has no home node yet: run 'skep volume move %[1]s NODE'", name)
 		case !volumes.Mountable(v) || v.Origin != "":

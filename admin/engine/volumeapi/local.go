@@ -83,7 +83,7 @@ func (ed *Editor) localOn(ctx context.Context, s *store.Snapshot, node string) (
 	return byName, nil
 }
 
-// hasVolumes reports whether a node runs a version with volumes of the swarm.
+// hasVolumes reports whether a node runs a version with swarm volumes.
 func hasVolumes(n *object.Node) bool {
 	return object.FormatOf(&n.Description) >= object.Needs(&object.Volume{ID: "any"})
 }

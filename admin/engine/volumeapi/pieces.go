@@ -158,7 +158,7 @@ func kindOf(s *store.Snapshot, p *volumes.Piece) api.PieceKind {
 }
 
 // leftBehind returns a function that reports whether a local volume is no longer the one that tasks get under its
-// name. Either their slot has moved to another node, or a volume of the swarm has taken the name.
+// name. Either their slot has moved to another node, or a swarm volume has taken the name.
 func leftBehind(s *store.Snapshot) func(*volumes.Piece) bool {
 	type at struct{ node, name string }
 	left := map[at]bool{}

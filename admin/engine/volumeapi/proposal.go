@@ -240,7 +240,7 @@ func obstacles(s *store.Snapshot, v *object.Volume, node string) (notes []string
 }
 
 // localDataNote warns that data, a local volume or a directory that a service writes to, stays on the node from when
-// the service moves to the node to. It returns nothing for a volume of the swarm, or for data that a label allows on
+// the service moves to the node to. It returns nothing for a swarm volume, or for data that a label allows on
 // any node.
 func localDataNote(s *store.Snapshot, user volumes.User, data, from, to string) []string {
 	ofSwarm := slices.ContainsFunc(volumes.UsesIn(s, user.Service, max(user.Slot, 1)), func(u volumes.Use) bool { return u.Mount.Source == data })

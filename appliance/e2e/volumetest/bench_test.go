@@ -58,7 +58,7 @@ func median(times []time.Duration) time.Duration {
 	return slices.Sorted(slices.Values(times))[len(times)/2]
 }
 
-// BenchmarkVolumeIO lets one task write and read a volume of the swarm and a local one, in turns.
+// BenchmarkVolumeIO lets one task write and read a swarm volume and a local one, in turns.
 func BenchmarkVolumeIO(b *testing.B) {
 	r := newRig(b)
 	r.form("m1")

@@ -91,7 +91,7 @@ func (r *round) restarting(node string) bool {
 }
 
 // awaitsRestart reports whether a task has no node because the one with its data restarts, or
-// because it waits for a volume of the swarm.
+// because it waits for a swarm volume.
 func (r *round) awaitsRestart(s *slot, a *attempt) bool {
 	if a.NodeID != "" || len(s.attempts) < 2 {
 		return false

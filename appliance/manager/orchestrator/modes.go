@@ -135,7 +135,7 @@ func (r *round) vacancies(slots []*slot) int {
 }
 
 // surplus returns the slots to remove so that keep are left: first those that do not run, then
-// those on the nodes that have the most, the highest numbers first. With a volume of the swarm for
+// those on the nodes that have the most, the highest numbers first. With a swarm volume for
 // each slot, only the numbers count.
 func (r *round) surplus(slots []*slot, keep int) []*slot {
 	if r.volumePerSlot(slots) {

@@ -68,7 +68,7 @@ func (r *round) withoutStuck(s *slot, successor *attempt, before []*object.Task)
 	})
 }
 
-// volumePerSlot reports whether one of the slots has a volume of the swarm to itself.
+// volumePerSlot reports whether one of the slots has a swarm volume to itself.
 func (r *round) volumePerSlot(slots []*slot) bool {
 	if !hasMount(r.svc, volumes.BySlot) {
 		return false

@@ -6,7 +6,7 @@ import (
 	"skep/store/object"
 )
 
-// Displace marks a task that has to stop because of a volume of the swarm. However it ends, that
+// Displace marks a task that has to stop because of a swarm volume. However it ends, that
 // is no failure: it is replaced at once, whatever the policy says, and is no attempt.
 func Displace(t *object.Task, now time.Time) {
 	t.Status.Timestamp = now

@@ -49,7 +49,7 @@ type meeting struct {
 }
 
 // meetings returns the nodes of the partners, the best first: where they run, then where their
-// volumes of the swarm make them run, then where they last ran.
+// swarm volumes make them run, then where they last ran.
 func (s *Scheduler) meetings(partners []homes.Partner) []meeting {
 	snap := s.mirror.snap
 	var running, bound, last []meeting

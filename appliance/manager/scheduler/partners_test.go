@@ -25,7 +25,7 @@ type member struct {
 	cpus            int64
 	anywhere, stack string
 	job             bool
-	// partners is the label that a deploy gives the writers of a volume of the swarm.
+	// partners is the label that a deploy gives the writers of a swarm volume.
 	partners string
 	// runs and ran are the nodes of a task that runs, and of one that has ended. Unless one runs,
 	// the service has a pending task.

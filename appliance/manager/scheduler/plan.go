@@ -40,7 +40,7 @@ type Scheduler struct {
 	idlest heap[loaded]
 	// reconnectBy is when the wait for the nodes ends; see awaitsNodes.
 	reconnectBy time.Time
-	// mounting has the assignments of one plan that depend on volumes of the swarm.
+	// mounting has the assignments of one plan that depend on swarm volumes.
 	mounting *mounting
 	together together
 }

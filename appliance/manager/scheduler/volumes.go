@@ -14,10 +14,10 @@ import (
 	"skep/store/volumes"
 )
 
-// maxMounting is the most tasks with volumes of the swarm that one plan assigns.
+// maxMounting is the most tasks with swarm volumes that one plan assigns.
 const maxMounting = 128
 
-// mounting collects the assignments of one plan whose tasks mount volumes of the swarm. They are
+// mounting collects the assignments of one plan whose tasks mount swarm volumes. They are
 // written in one transaction, which fails if one of the records has changed.
 type mounting struct {
 	snap  *store.Snapshot
@@ -93,7 +93,7 @@ func (m *mounting) write(tx *store.Tx) {
 	}
 }
 
-// placeWithVolumes assigns a task to the home of its volumes of the swarm, or lets it wait. It
+// placeWithVolumes assigns a task to the home of its swarm volumes, or lets it wait. It
 // returns false if the task has no such volume.
 func (s *Scheduler) placeWithVolumes(t *object.Task, d *demand, now time.Time, c *loop.Changes) bool {
 	uses := volumes.UsesOf(s.mirror.snap, t)

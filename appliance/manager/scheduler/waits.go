@@ -1,6 +1,6 @@
 package scheduler
 
-// The reasons why a task waits for a volume of the swarm.
+// The reasons why a task waits for a swarm volume.
 
 import (
 	"fmt"

@@ -10,7 +10,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 )
 
-// In Docker, a volume's name means a separate directory on each machine. In Skep, a volume of the swarm has
+// In Docker, a volume's name means a separate directory on each machine. In Skep, a swarm volume has
 // one home. This file decides which machine's data moves, and refuses if that is not certain.
 
 // Volume is the data of a name on one machine.
@@ -21,7 +21,7 @@ type Volume struct {
 	// Size is 0 if no node of Skep has measured it.
 	Size int64
 	// PerNode is set if each node's tasks have their own data, which stays a local volume. The others
-	// become volumes of the swarm, with the option shared if several tasks may write.
+	// become swarm volumes, with the option shared if several tasks may write.
 	PerNode, Shared bool
 }
 
@@ -130,7 +130,7 @@ func (g *Group) addVolumes(in Input) {
 }
 
 // addVolume decides what becomes of one name: it is refused, is mounted again without a copy, stays a local
-// volume on several nodes, or becomes a volume of the swarm.
+// volume on several nodes, or becomes a swarm volume.
 func (g *Group) addVolume(in Input, u *use) {
 	switch {
 	case u.driver != "":
