@@ -32,6 +32,8 @@ COPY «--from=other» a /
 WORKDIR /w;COPY «--link» --chown=1 d .
 COPY «--exclude=b» d /
 COPY «--parents» d/b /
+ENV «--unset» A=1
+FROM «--reset=cmd» other
 FROM «--platform=linux/s390x» other
 HEALTHCHECK «--interval=1s» CMD a
 HEALTHCHECK «--timeout=1s» CMD a

@@ -15,6 +15,8 @@ import (
 	"skep/exec/layers"
 )
 
+const layerBuffer = 256 << 10
+
 // Layer is an unpacked layer with its blob. The build cache stores it as JSON.
 type Layer struct {
 	DiffID digest.Digest
@@ -52,16 +54,18 @@ func (w *Workspace) AddLayer(ctx context.Context, write func(io.Writer) error) (
 		return Layer{}, err
 	}
 	defer blob.Close()
-	buffered, diffID := bufio.NewWriterSize(w.s.Meter(ctx).Before(blob), 256<<10), digest.SHA256.Digester()
+	buffered := bufio.NewWriterSize(w.s.Meter(ctx).Before(blob), layerBuffer)
 	m := &layerMeter{limits: w.s.config.Limits, compressed: content.Counter{W: buffered}}
 	z := gzip.NewWriter(&m.compressed)
-	if err = write(io.MultiWriter(m, z, diffID.Hash())); err != nil {
+	staged, err := w.stage(ctx, func(unpack io.Writer) error { return write(io.MultiWriter(m, z, unpack)) })
+	if err != nil {
 		return Layer{}, err
 	}
+	defer staged.Close()
 	if err = errors.Join(z.Close(), buffered.Flush()); err != nil {
 		return Layer{}, err
 	}
-	l := Layer{diffID.Digest(), ocispec.Descriptor{MediaType: ocispec.MediaTypeImageLayerGzip, Digest: blob.Digest(), Size: m.compressed.N}}
+	l := Layer{staged.DiffID, ocispec.Descriptor{MediaType: ocispec.MediaTypeImageLayerGzip, Digest: blob.Digest(), Size: m.compressed.N}}
 	if !w.Hold(l) {
 		_, _, err = blob.Commit()
 	}
@@ -71,7 +75,31 @@ func (w *Workspace) AddLayer(ctx context.Context, write func(io.Writer) error) (
 	if err != nil {
 		return Layer{}, err
 	}
-	return l, w.s.UnpackBlob(ctx, l.DiffID, l.Blob, nil)
+	return l, staged.Commit(ctx, l.Blob.Digest)
+}
+
+// stage unpacks a tar while write is writing it. Both take about as long, so that halves the time of a large layer.
+func (w *Workspace) stage(ctx context.Context, write func(io.Writer) error) (*layers.Staged, error) {
+	var staged *layers.Staged
+	unpacked := make(chan error)
+	reader, writer := io.Pipe()
+	go func() {
+		var err error
+		staged, err = w.s.layers.Stage(ctx, reader)
+		_ = reader.CloseWithError(err) // makes write fail
+		unpacked <- err
+	}()
+	buffered := bufio.NewWriterSize(writer, layerBuffer)
+	writeErr := write(buffered)
+	if writeErr == nil {
+		writeErr = buffered.Flush()
+	}
+	_ = writer.CloseWithError(writeErr) // makes Stage fail, so nothing is staged after an error
+	unpackErr := <-unpacked
+	if writeErr != nil && !errors.Is(writeErr, unpackErr) { // the write has failed first
+		return nil, writeErr
+	}
+	return staged, unpackErr
 }
 
 // uncompressed stores the plain tar of a layer as a blob.

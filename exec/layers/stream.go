@@ -31,14 +31,21 @@ type stream struct {
 	current, rest []byte
 }
 
+// decoder is [Decompress] or [uncompressed].
+type decoder func(r io.Reader, window uint64) (plain io.Reader, release func(), err error)
+
+// uncompressed is for a source that is known to be a plain tar, whose first file name could look like the header of a
+// compressed stream.
+func uncompressed(r io.Reader, _ uint64) (io.Reader, func(), error) { return r, func() {}, nil }
+
 // Plain returns the uncompressed content of r within limits. Another goroutine reads ahead
 // until Close.
 func Plain(ctx context.Context, r io.Reader, limits Limits) io.ReadCloser {
-	return newStream(ctx, r, limits, nil, io.Discard)
+	return newStream(ctx, r, Decompress, limits, nil, io.Discard)
 }
 
 // newStream starts reading src. The hash may be nil. Each chunk is first written to meter, which may refuse it.
-func newStream(ctx context.Context, src io.Reader, limits Limits, h hash.Hash, meter io.Writer) *stream {
+func newStream(ctx context.Context, src io.Reader, decode decoder, limits Limits, h hash.Hash, meter io.Writer) *stream {
 	ctx, cancel := context.WithCancel(ctx)
 	s := &stream{
 		limits: limits, hash: h, cancel: cancel,
@@ -52,14 +59,14 @@ func newStream(ctx context.Context, src io.Reader, limits Limits, h hash.Hash, m
 	go func() {
 		defer close(s.done)
 		defer close(s.full)
-		s.err = s.pump(ctx, src, meter)
+		s.err = s.pump(ctx, src, decode, meter)
 	}()
 	return s
 }
 
 // pump decompresses the source into full.
-func (s *stream) pump(ctx context.Context, src io.Reader, meter io.Writer) error {
-	r, closer, err := Decompress(src, s.limits.Window)
+func (s *stream) pump(ctx context.Context, src io.Reader, decode decoder, meter io.Writer) error {
+	r, closer, err := decode(src, s.limits.Window)
 	if err != nil {
 		return err
 	}

@@ -24,7 +24,10 @@ func (s *Store) Unpack(ctx context.Context, diffID, blob digest.Digest, open fun
 		if err != nil {
 			return Info{}, err
 		}
-		info, err := s.unpack(ctx, root, src, diffID)
+		info, got, err := s.unpack(ctx, root, src, Decompress)
+		if err == nil && got != diffID {
+			err = refuse("its content has the digest %s", got)
+		}
 		info.Blob = blob
 		if err = errors.Join(err, src.Close()); err != nil {
 			return Info{}, fmt.Errorf("unpack layer %s: %w", diffID, err)
@@ -33,10 +36,11 @@ func (s *Store) Unpack(ctx context.Context, diffID, blob digest.Digest, open fun
 	})
 }
 
-func (s *Store) unpack(ctx context.Context, root string, src io.Reader, want digest.Digest) (Info, error) {
+// unpack writes the files of a tar to root, and returns the digest of the uncompressed tar.
+func (s *Store) unpack(ctx context.Context, root string, src io.Reader, decode decoder) (Info, digest.Digest, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	st := newStream(ctx, src, s.limits, digest.SHA256.Hash(), s.Room.Meter(ctx, s.dir))
+	st := newStream(ctx, src, decode, s.limits, digest.SHA256.Hash(), s.Room.Meter(ctx, s.dir))
 	defer st.Close()
 
 	p := &policy{limits: s.limits}
@@ -49,18 +53,15 @@ func (s *Store) unpack(ctx context.Context, root string, src io.Reader, want dig
 	})
 	if err != nil {
 		if cause := st.failed(); cause != nil {
-			return Info{}, cause
+			return Info{}, "", cause
 		}
-		return Info{}, explain(err)
+		return Info{}, "", explain(err)
 	}
 	// The digest includes the padding after the archive.
 	if _, err := io.Copy(io.Discard, st); err != nil {
-		return Info{}, err
+		return Info{}, "", err
 	}
-	if got := st.digest(); got != want {
-		return Info{}, refuse("its content has the digest %s", got)
-	}
-	return Info{Size: p.bytes, Disk: p.disk, Implied: p.impliedDirs()}, nil
+	return Info{Size: p.bytes, Disk: p.disk, Implied: p.impliedDirs()}, st.digest(), nil
 }
 
 // inRoot runs f in a thread of its own whose root is dir. The kernel resolves

@@ -128,8 +128,16 @@ func reopen(f *os.File, flags int) (*os.File, error) {
 	if fi, err := f.Stat(); err != nil || !fi.Mode().IsRegular() || ofKernel(f) {
 		return nil, invalid("%s is not a regular file", f.Name())
 	}
-	content, err := os.OpenFile(fdPath(f), flags, 0)
-	return content, named("open", f.Name(), err)
+	// os.OpenFile would try to add the file to the network poller, which takes five more system calls.
+	for {
+		fd, err := unix.Open(fdPath(f), flags|unix.O_CLOEXEC, 0)
+		if err == nil {
+			return os.NewFile(uintptr(fd), f.Name()), nil
+		}
+		if !errors.Is(err, unix.EINTR) {
+			return nil, named("open", f.Name(), err)
+		}
+	}
 }
 
 func list(dir *os.File) ([]string, error) {

@@ -60,14 +60,17 @@ func BenchmarkRebuild(b *testing.B) {
 		p.write(fmt.Sprint(i/100, "/", i), strings.Repeat(fmt.Sprintln("line of the file", i), 100))
 	}
 	took := map[string][]time.Duration{}
+	// An engine recognises a context by an ID in the client's configuration. A new client would send all files again.
+	clients := map[string]*nodetest.CLI{}
 	build := func(name string) {
-		p.cli = engines[name].CLI(b, os.Getenv("SKEP_BUILDX"))
+		p.cli = clients[name]
 		began := time.Now()
 		p.run("build", "-t", "app", ".")
 		took[name] = append(took[name], time.Since(began))
 	}
 	for name, n := range engines {
 		n.CLI(b, dockerCLI(b)).LoadBusybox()
+		clients[name] = n.CLI(b, os.Getenv("SKEP_BUILDX"))
 		build(name)
 	}
 	for b.Loop() {
