@@ -524,7 +524,7 @@ func TestRun_RefusesAHugeRangeOfPortsAtOnce(t *testing.T) {
 		"service update app --publish-add=1-3001:1-3001/udp": true,
 		"service create -p 1-10:1-10 app -p 1-30000:1-30000": false, // an argument of the program
 	} {
-		if got := run(t, cli.Config{}, strings.Fields(line)...); strings.Contains(got.stderr, "can publish 3000") != refused {
+		if got := run(t, cli.Config{}, strings.Fields(line)...); strings.Contains(got.stderr, "can publish at most 3000") != refused {
 			t.Errorf("%s: got %+v", line, got)
 		}
 	}

@@ -121,7 +121,7 @@ func TestRun_StatusShowsNetworks(t *testing.T) {
 	got := run(t, cli.Config{}, "status")
 	for _, want := range []string{
 		"NETWORKS    load balancer: nft, encryption unavailable, 1 repair\n",
-		"\nNOTES\n  service api does not see its clients' IP addresses: snat: the label skep.ingress.source says so\n" +
+		"\nNOTES\n  service api does not see its clients' IP addresses: snat: set by the label skep.ingress.source\n" +
 			"  service web does not see its clients' IP addresses: snat on all but the first 40 published ports\n" +
 			"  on this node, this kernel has no VXLAN: no networks\n" +
 			"  on this node, load balancing uses nft because IPVS is not available: this kernel has no IPVS\n\n",
