@@ -64,8 +64,8 @@ require (
 	github.com/mdlayher/netlink v1.7.3-0.20250113171957-fbb4dce95f42
 	github.com/miekg/dns v1.1.74
 	github.com/moby/docker-image-spec v1.3.1
-	github.com/moby/moby/api v1.57.1
-	github.com/moby/moby/client v0.6.4
+	github.com/moby/moby/api v1.56.1
+	github.com/moby/moby/client v0.6.2 // later ones default to API 1.57, which no node serves
 	github.com/moby/sys/atomicwriter v0.1.0
 	github.com/moby/sys/capability v0.5.0
 	github.com/moby/sys/mountinfo v0.8.0

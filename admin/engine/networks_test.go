@@ -238,7 +238,7 @@ func TestNetworks_WhatCannotBeIsRefused(t *testing.T) {
 		subnet(`"Subnet":"10.8.0.0/24","IPRange":"10.8.1.0/25"`):                                    {400, "ipam configuration: subnet 10.8.0.0/24 does not contain range 10.8.1.0/25"},
 		subnet(`"Subnet":"10.8.0.0/24","Gateway":"10.8.0.255"`):                                     {400, "ipam configuration: subnet 10.8.0.0/24 does not contain gateway 10.8.0.255"},
 		subnet(`"Subnet":"10.8.0.0/24","AuxiliaryAddresses":{"a":"10.7.0.1"}`):                      {400, "no matching subnet for aux-address 10.7.0.1"},
-		subnet(`"Subnet":"10.8.0.0/24","Gateway":"10.8.0.9","AuxiliaryAddresses":{"a":"10.8.0.9"}`): {400, "auxiliary address 10.8.0.9 is the gateway's"},
+		subnet(`"Subnet":"10.8.0.0/24","Gateway":"10.8.0.9","AuxiliaryAddresses":{"a":"10.8.0.9"}`): {400, "auxiliary address 10.8.0.9 is the gateway's address"},
 		subnet(`"Subnet":"10.8.0.0/24"},{"Subnet":"10.8.0.128/25"`):                                 {400, "subnets 10.8.0.0/24 and 10.8.0.128/25 overlap"},
 		subnet(`"Subnet":"10.9.0.64/26"`):                                                           {400, "invalid pool request: Pool overlaps with other one on this address space: 10.9.0.0/24 is in use by network front"},
 		create(`"EnableIPv6":false,"IPAM":{"Config":[{"Subnet":"fd00:8::/64"}]}`):                   {400, "subnet fd00:8::/64 needs IPv6, which is disabled for the network"},

@@ -62,8 +62,8 @@ func TestSwarm_RefusesRootsThatItCannotHave(t *testing.T) {
 		{"ends soon", func(c *swarm.CAConfig) { c.SigningCACert, c.SigningCAKey = string(old.PEM()), oldKey }, "CA certificate expires too soon"},
 		{"no pair", func(c *swarm.CAConfig) { c.SigningCACert, c.SigningCAKey = string(root.PEM()), otherKey }, "parse root: the private key does not match the certificate"},
 		{"nobody has the key", func(c *swarm.CAConfig) { c.SigningCACert = string(root.PEM()) }, "there must be at least one valid, reachable external CA corresponding to the desired CA certificate"},
-		{"unknown protocol", func(c *swarm.CAConfig) { c.ExternalCAs = []*swarm.ExternalCA{{Protocol: "acme", URL: "https://x"}} }, "unrecognized external CA protocol: only cfssl is known"},
-		{"null", func(c *swarm.CAConfig) { c.ExternalCAs = []*swarm.ExternalCA{nil} }, "unrecognized external CA protocol: only cfssl is known"},
+		{"unknown protocol", func(c *swarm.CAConfig) { c.ExternalCAs = []*swarm.ExternalCA{{Protocol: "acme", URL: "https://x"}} }, "unrecognized external CA protocol: only cfssl is supported"},
+		{"null", func(c *swarm.CAConfig) { c.ExternalCAs = []*swarm.ExternalCA{nil} }, "unrecognized external CA protocol: only cfssl is supported"},
 		{"in the clear", func(c *swarm.CAConfig) { c.ExternalCAs = []*swarm.ExternalCA{{Protocol: "cfssl", URL: "http://x"}} }, `external CA URL "http://x" is not a valid HTTPS URL`},
 	}
 	for _, tt := range tests {

@@ -205,7 +205,7 @@ func TestVolumes_ServicesAreRefusedBeforeAnythingChanges(t *testing.T) {
 		"is being removed":                  withMounts("new", 1, swarmMount("going")),
 		"volume move near wrk1":             withMounts("new", 1, swarmMount("far"), swarmMount("near")),
 		"volume adopt old --node node1":     withMounts("new", 1, swarmMount("old")),
-		"no secret offsite":                 withMounts("new", 1, swarmMount("data", "backup=offsite")),
+		"secret offsite, which should describe the backup target, does not exist":                 withMounts("new", 1, swarmMount("data", "backup=offsite")),
 		"the global service":                with(func(s *swarm.ServiceSpec) { s.Mode = swarm.ServiceMode{Global: &swarm.GlobalService{}} }),
 		"2 tasks of service new":            with(func(s *swarm.ServiceSpec) { s.Mode = job }),
 		"with the update order start-first": with(func(s *swarm.ServiceSpec) { s.UpdateConfig = first }),

@@ -102,7 +102,7 @@ func TestRule3_AMountChangesWithTheFile(t *testing.T) {
 	w := world{}.deployed(t, web("./init:/d:ro"))
 	w.expect(t, web("./init:/d"), "the new volume")
 	w.decided = nil // an early version guessed files for some writable folders, and recorded nothing
-	w.deployed(t, web("./init:/d")).expect(t, web("./init:/d"), "travels")
+	w.deployed(t, web("./init:/d")).expect(t, web("./init:/d"), "is uploaded with the stack")
 }
 
 func TestRule3_ANodesFolderIsRememberedAfterTheStack(t *testing.T) {
@@ -186,5 +186,5 @@ func TestRule5_NoFilesAreSwappedForSomethingEmpty(t *testing.T) {
 	w.allowEmpty = true
 	w.expect(t, web("./init:/d:ro"), emptied)
 	world{content: HasSentFiles}.deployed(t, web("./init:/d")).expect(t, web("./typo:/d"), "loses: ")
-	world{}.deployed(t, web("./none:/d:ro")).expect(t, web("./typo:/d:ro"), "travels")
+	world{}.deployed(t, web("./none:/d:ro")).expect(t, web("./typo:/d:ro"), "is uploaded with the stack")
 }

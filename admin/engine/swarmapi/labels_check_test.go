@@ -35,7 +35,7 @@ func TestCheck(t *testing.T) {
 		{"", "skep.corn", "did you mean skep.cron?"},
 		{"", "skep.ingress.ip6", "did you mean skep.ingress.ipv6?"},
 		{"", "c:Skep.Privileged", "did you mean skep.privileged?"},
-		{"", "skep.shm_size", "did you mean skep.shm-size? That belongs to the containers"},
+		{"", "skep.shm_size", "did you mean skep.shm-size? That label belongs to the containers"},
 		{"", "skep.privileged=true", "belongs to the containers"},
 		{"", "c:skep.ingress.source=snat", "belongs to the service"},
 		{"", "skep.maintenance", "belongs to a node"},

@@ -175,7 +175,7 @@ func TestDisks_AreToldByWhatTheirOwnerKnows(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if got := upgrade.Disks(sys); got != "want one of sda (1.1 GB QEMU HARDDISK), vda (1.1 GB)" {
+	if got := upgrade.Disks(sys); got != "choose one of sda (1.1 GB QEMU HARDDISK), vda (1.1 GB)" {
 		t.Error(got)
 	}
 }
