@@ -120,7 +120,7 @@ func (g *Gate) refusal(chains [][]*x509.Certificate) error {
 	}
 	leaf := chains[0][0]
 	if until, ok := g.revoked[leaf.Subject.CommonName]; ok && !pki.Issued(leaf).After(until) {
-		return fmt.Errorf("access denied: the certificates of %s were revoked at %s; an admin can issue a new one with 'skep credentials'",
+		return fmt.Errorf("access denied: the certificates of %s were revoked at %s; an admin can issue a new one with 'skep credentials add'",
 			leaf.Subject.CommonName, until.UTC().Format(time.RFC3339))
 	}
 	for _, chain := range chains {

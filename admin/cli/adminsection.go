@@ -69,7 +69,7 @@ func (s adminSection) String() string {
 
 func (s adminSection) tls() string {
 	return "  tls:\n    client_ca: |\n" + indented(s.clientCA) +
-		"    # With this key somebody can pass for a node, but not command one.\n    server_ca: |\n" + indented(s.serverBundle)
+		"    # This key can impersonate a node's admin API, but gives no access to one.\n    server_ca: |\n" + indented(s.serverBundle)
 }
 
 func listLine(key string, values []string) string {

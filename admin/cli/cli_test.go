@@ -402,7 +402,7 @@ func TestRun_StatusIsOneScreen(t *testing.T) {
 	want := `NODE        mgr1  n1
 VERSION     1.2.3, API 1.51, 6.1, x86_64
 SWARM       c1, 1 of 2 nodes is a manager
-CONTAINERS  3 running, 0 stopped; 1 images
+CONTAINERS  3 running, 0 stopped; 1 image
 
 NODE  STATUS  AVAILABILITY  ROLE
 mgr1  ready   active        leader

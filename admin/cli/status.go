@@ -166,7 +166,7 @@ func (v view) print(out io.Writer) error {
 	if v.locked() {
 		fmt.Fprint(w, "CONTAINERS\tunknown until the node is unlocked\n")
 	} else {
-		fmt.Fprintf(w, "CONTAINERS\t%d running, %d stopped; %d images\n", i.ContainersRunning, i.ContainersStopped, i.Images)
+		fmt.Fprintf(w, "CONTAINERS\t%d running, %d stopped; %d %s\n", i.ContainersRunning, i.ContainersStopped, i.Images, plural(i.Images, "image", "images"))
 	}
 	if n := v.network; n != nil {
 		fmt.Fprintf(w, "NETWORKS\t%s\n", networks(n))

@@ -25,7 +25,7 @@ type phraseLink struct{ phrase, target string }
 
 func phraseLinks() map[string]phraseLink {
 	return map[string]phraseLink{
-		"skep_accepted_problems":                      {"acknowledged", "problems.md#accept-a-warning"},
+		"skep_accepted_problems":                      {"acknowledged", "problems.md#acknowledge-a-warning"},
 		"skep_problem_start_timestamp_seconds":        {"kind", "problems.md"},
 		"skep_disk_failed":                            {"has failed", "recover.md#failed-disk"},
 		"skep_http_requests_total":                    {"proxy", "http.md"},

@@ -118,7 +118,7 @@ func TestFind_NamesWhatIsWrongAndWhatHelps(t *testing.T) {
 	}{
 		{"no swarm", func(f *problems.Facts) { *f = problems.Facts{} }, "this node is not part of a swarm yet", "skep swarm init", false},
 		{"locked", func(f *problems.Facts) { f.Info.LocalNodeState = "locked" }, "this node is locked", "skep swarm unlock", false},
-		{"joining", func(f *problems.Facts) { f.Info.LocalNodeState = "pending" }, "the swarm is in state pending", "", false},
+		{"joining", func(f *problems.Facts) { f.Info.LocalNodeState = "pending" }, "this node is not active in its swarm: its state is pending", "", false},
 		{"refused", func(f *problems.Facts) { f.Info.Error = "invalid join token" }, "invalid join token", "", false},
 		{"no leader", func(f *problems.Facts) { f.Stale = true }, "the swarm has no leader", "on m2, m3: systemctl start skep", false},
 		{"even", func(f *problems.Facts) { f.Nodes = f.Nodes[:2] }, "the number of managers is even: 2 managers survive no more failures than 1", "skep node promote", false},

@@ -136,7 +136,7 @@ var machineGroups = []group{
 		},
 		{
 			Kind: NotJoined, Severity: Critical, Subject: OfNode,
-			Sentence: "the swarm is in state %s",
+			Sentence: "this node is not active in its swarm: its state is %s",
 			Meaning:  "The node is still joining its swarm, or has failed to.",
 		},
 		{

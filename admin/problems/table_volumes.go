@@ -89,7 +89,7 @@ var volumeGroups = []group{
 		{
 			Kind: VolumeShrinks, Severity: Critical, Subject: OfVolume,
 			Sentence: "volume {} has lost most of its files %s, and %s still has them",
-			Meaning:  "The volume has [become empty](swarm-volumes.md#files-that-vanish), and a node still has its files.",
+			Meaning:  "The volume has [become empty](swarm-volumes.md#if-a-volume-becomes-empty), and a node still has its files.",
 		},
 		{
 			Kind: VolumeTwoWriters, Severity: Warning, Subject: OfVolume,
@@ -186,7 +186,7 @@ var volumeGroups = []group{
 		{
 			Kind: BackupDamaged, Severity: Warning, Subject: OfVolume,
 			Sentence: "backups of volume {} cannot be restored: %s",
-			Meaning:  "The repository is [damaged](backups.md#damage), and no backup has been intact since, or it could not be repaired.",
+			Meaning:  "The repository is [damaged](backups.md#a-damaged-repository), and no backup has been intact since, or it could not be repaired.",
 		},
 		{
 			Kind: BackupsGone, Severity: Warning, Subject: OfVolume,
@@ -203,7 +203,7 @@ var volumeGroups = []group{
 		{
 			Kind: Rehearsal, Severity: Info, Subject: OfSwarm,
 			Sentence: "this swarm is a restore test, not the real swarm",
-			Meaning:  "The swarm is a [restore test](swarm-backups.md#rehearse-the-restore), not the real swarm.",
+			Meaning:  "The swarm is a [restore test](swarm-backups.md#test-the-restore), not the real swarm.",
 		},
 		{
 			Kind: SwarmTargetMissing, Severity: Warning, Subject: OfTarget,

@@ -87,7 +87,7 @@ func checkRequest(req network.CreateRequest, node LocalNode) error {
 	case req.Ingress:
 		return invalid("an ingress network needs the driver overlay")
 	case req.Scope != "" && req.Scope != "local":
-		return invalid("only overlay networks have the scope swarm; others have the scope local, not %q", req.Scope)
+		return invalid("invalid scope %q for this driver: use the scope local, or the overlay driver for the scope swarm", req.Scope)
 	case req.ConfigOnly && (req.Internal || req.Attachable):
 		return invalid("a configuration network cannot be internal or attachable: set those options on the network that uses it")
 	case req.IPAM == nil:

@@ -18,7 +18,7 @@ type AttemptError struct {
 func (e *AttemptError) Error() string { return e.Backend.String() + ": " + e.err.Error() }
 func (e *AttemptError) Unwrap() error { return e.err }
 
-const causeNoTask = "no task is running"
+const causeNoTask = "no task is ready"
 
 // Cause describes why a request to a backend has failed, for the access log and for "skep status". The result is one of
 // a few constant texts, so failures can be counted by cause, and it repeats nothing that a backend has sent.

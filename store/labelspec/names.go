@@ -205,7 +205,7 @@ const (
 	// Versions lists the version of the project directory to deploy to each volume. It is not applied if a task has
 	// changed the same files.
 	// Set by: `skep stack deploy`
-	// See: docs/folders.md#folders-that-services-write
+	// See: docs/folders.md#directories-that-services-write
 	Versions = "skep.folder-versions"
 	// JobInputs is a checksum of the project files that a job bind-mounts from its node. The job runs again when they
 	// change. On other services, it changes when a deploy finds new code in a bind mount, or updates a copy of one.
@@ -324,13 +324,13 @@ const (
 	Local = "skep.local"
 	// Folder marks a volume that replaces a bind-mounted directory of a project.
 	// Set by: `skep stack deploy`
-	// See: docs/folders.md#folders-that-services-write
+	// See: docs/folders.md#directories-that-services-write
 	//
 	// The value is its key.
 	Folder = "skep.folder"
 	// File marks a volume that replaces a bind-mounted file of a project.
 	// Set by: `skep stack deploy`
-	// See: docs/folders.md#folders-that-services-write
+	// See: docs/folders.md#directories-that-services-write
 	//
 	// The value is its key.
 	File = "skep.file"

@@ -55,7 +55,7 @@ type swarms struct {
 // Command returns skep migrate.
 func Command(cli command.Cli) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "migrate", Short: "Migrate a Docker Swarm to Skep, on the same machines or on new ones", DisableFlagsInUseLine: true,
+		Use: "migrate", Short: "Migrate a swarm from dockerd to Skep, on the same machines or on new ones", DisableFlagsInUseLine: true,
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) > 0 {
 				return fmt.Errorf("unknown command %q: expected plan, prepare, move, back or finish after 'skep migrate'", args[0])
@@ -81,8 +81,8 @@ func subcommand(cli command.Cli, use, short string, run func(*session, context.C
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		return o.open(cmd.Context(), cli, name != "plan", func(s *session) error { return run(s, cmd.Context(), args) })
 	}
-	flags.StringToStringVar(&o.targets, "node", nil, "OLD=NEW: when migrating to new machines, the Skep node NEW replaces the Docker node OLD")
-	flags.StringToStringVar(&o.via, "via", nil, "OLD=CONTEXT: the Docker context for the machine OLD, if the context is not named after its host name")
+	flags.StringToStringVar(&o.targets, "node", nil, "OLD=NEW: when migrating to new machines, the Skep node NEW replaces the old swarm's node OLD")
+	flags.StringToStringVar(&o.via, "via", nil, "OLD=CONTEXT: the context for the machine OLD, if the context is not named after its host name")
 	flags.StringVar(&o.from, "from", defaultFrom, "A manager of the old swarm: a socket, or the name of a context")
 	if name != "plan" {
 		flags.StringVar(&o.journalDir, "journal", defaultJournal, "Directory for the migration journal, which is needed to resume an interrupted command or to move back")
@@ -91,7 +91,7 @@ func subcommand(cli command.Cli, use, short string, run func(*session, context.C
 		flags.StringToStringVar(&o.homes, "volume", nil, "VOLUME=NODE: the node to copy the volume from, if several nodes have a volume with that name")
 		flags.StringArrayVar(&o.left, "leave", nil, "SERVICE:PATH or CONTAINER: accept that this data or standalone container is not migrated")
 		flags.StringArrayVar(&o.started, "start", nil, "SERVICE: start all its tasks from the current spec, even if some are paused, have exited, or still run an older spec")
-		flags.StringSliceVar(&o.unchecked, "unchecked", nil, "STACK or SERVICE: move it even if its ports, connections or health checks do not work as they did in Docker")
+		flags.StringSliceVar(&o.unchecked, "unchecked", nil, "STACK or SERVICE: move it even if its ports, connections or health checks do not work as they did in the old swarm")
 	}
 	if name == "move" || name == "back" {
 		cmd.Args = dockercli.RequiresMinArgs(1)
