@@ -12,7 +12,7 @@ import (
 // link to the dashboard: opening it changes nothing.
 func ForeignPage(r *http.Request, scheme string) string {
 	if origin := r.Header.Get("Origin"); origin != "" && origin != scheme+"://"+r.Host {
-		return fmt.Sprintf("origin %q does not match this node's address", origin)
+		return fmt.Sprintf("the request comes from another site: its Origin header %q does not match this node's address", origin)
 	}
 	// Images, scripts and links are requested without an origin.
 	switch r.Header.Get("Sec-Fetch-Site") {

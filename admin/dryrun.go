@@ -72,5 +72,5 @@ func asksForDryRun(key, value string) bool {
 }
 
 func refuseDryRun(kind, key string) error {
-	return fmt.Errorf("this route has no %s %.80q, so nothing was done: see openapi.json for whether it has a dry run, and how to ask for it", kind, key)
+	return fmt.Errorf("this route has no %s %.80q, so nothing was done: see openapi.json for whether the route supports a dry run, and how to request one", kind, key)
 }

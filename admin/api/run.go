@@ -124,7 +124,7 @@ func (s *RunStream) Receive() (RunFrame, []byte, error) {
 	}
 	size := binary.BigEndian.Uint32(header[4:])
 	if size > maxFrame {
-		return 0, nil, fmt.Errorf("frame of %d bytes: want at most %d", size, maxFrame)
+		return 0, nil, fmt.Errorf("the command's stream has a frame of %d bytes, but the limit is %d", size, maxFrame)
 	}
 	data := make([]byte, size)
 	_, err := io.ReadFull(s.In, data)

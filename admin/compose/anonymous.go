@@ -132,7 +132,7 @@ func (r *anonymous) nameVolume(s *types.ServiceConfig, target string) {
 	wasAnonymous := exists && (deployedMount == nil || deployedMount.Source == "")
 	switch {
 	case overlaps && alreadyNamed:
-		r.fail(at, "its data at %s is in volume %s, to which two containers would write with start-first or skep.pre-deploy: "+
+		r.fail(at, "its data at %s is in volume %s, to which two containers would write at once, because the service uses start-first or skep.pre-deploy: "+
 			"define that volume as external and mount it there, or mount a tmpfs there if the data need not be kept", target, first)
 		return
 	case overlaps:

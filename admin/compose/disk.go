@@ -51,7 +51,7 @@ func (r *disk) open(name string) (Source, error) {
 	}
 	r.opened++
 	if r.opened > maxOpened {
-		return Source{}, fmt.Errorf("include and extends read more than %d files", maxOpened)
+		return Source{}, fmt.Errorf("the Compose file loads more than %d files through 'include' and 'extends'", maxOpened)
 	}
 	data, err := r.file(name, false)
 	return Source{Name: name, Text: data}, err

@@ -64,7 +64,7 @@ func kindNote(o Options, p Project) string {
 	case !o.runsAsCompose(), o.kind() == p.Decided().ReadAs:
 		return ""
 	case o.kind() == object.SwarmStackFile:
-		return "Stack " + p.Name + " was a Swarm stack file, and permanently becomes a Compose project: .env is read, and quotes in an env_file are removed."
+		return "Stack " + p.Name + " was a Swarm stack file, and permanently becomes a Compose project: from now on, .env is read, and quotes in an env_file are removed."
 	case p.Specification:
 		return "Stack " + p.Name + " is a Compose project."
 	default:

@@ -47,7 +47,7 @@ func (p Project) KeepNodePaths(running map[string]swarm.ServiceSpec) (warnings [
 		isLeftOut := func(v types.ServiceVolumeConfig) bool { return IsZoneFile(v.Source) && sourceAt(v.Target) == "" }
 		for _, v := range s.Volumes {
 			if isLeftOut(v) {
-				warnings = append(warnings, fmt.Sprintf("service %s currently runs without %s, and the nodes may not have it, so it is not mounted: set the environment variable TZ instead", s.Name, v.Source))
+				warnings = append(warnings, fmt.Sprintf("service %s currently runs without the time zone file %s, and the nodes may not have it, so it is not mounted: set the environment variable TZ instead", s.Name, v.Source))
 			}
 		}
 		s.Volumes = slices.DeleteFunc(s.Volumes, isLeftOut)

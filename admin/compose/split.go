@@ -38,8 +38,8 @@ func unsupportedKeys() []unsupportedKey {
 		{patterns: "networks.*.enable_ipv6", why: "a network has IPv6 if its ipam section has an IPv6 subnet", harmless: "false"},
 		{patterns: "networks.*.ipam.options networks.*.ipam.config.*.gateway networks.*.ipam.config.*.ip_range networks.*.ipam.config.*.aux_addresses", why: "a stack's network supports only subnets in ipam"},
 		{patterns: inServices("external_links"), why: "services on one network reach each other by name"},
-		{patterns: inServices("develop attach"), why: "it is for docker compose up and watch"},
-		{patterns: inServices("depends_on.*.restart"), why: "a service is not restarted with the one that it depends on", harmless: "false"},
+		{patterns: inServices("develop attach"), why: "it is used only by 'docker compose up' and 'docker compose watch'"},
+		{patterns: inServices("depends_on.*.restart"), why: "restarting a service does not restart the services that depend on it", harmless: "false"},
 		{patterns: inServices("volumes.*.bind.selinux"), why: "nodes do not use SELinux"},
 		{patterns: inServices(`annotations blkio_config cpu_count cpu_percent cpu_rt_period cpu_rt_runtime dns_opt mac_address mem_swappiness
 			memswap_limit oom_kill_disable oom_score_adj pull_refresh_after storage_opt ports.*.name ports.*.app_protocol

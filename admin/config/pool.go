@@ -17,7 +17,7 @@ func (d *decoder) pool(p *NodePool) value {
 	return d.mapping([]field{
 		{
 			name:  "strategy",
-			help:  "How this manager chooses a node: `spread`, `binpack` or `random`.",
+			help:  "How this manager chooses a node for a container that is created through the pool: `spread`, `binpack` or `random`.",
 			value: d.oneOf(&p.Strategy, "spread", "binpack", "random"),
 		},
 		{

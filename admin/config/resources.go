@@ -102,7 +102,7 @@ func (d *decoder) checkResource(n *yaml.Node, key string, r GenericResource, ear
 		case !strings.EqualFold(e.Kind, r.Kind):
 			continue
 		case e.Kind != r.Kind: // they would be one variable in the container
-			d.add(n, key, "kind %q is also written %q; want one spelling", r.Kind, e.Kind)
+			d.add(n, key, "resource kind %q is also written %q; want one spelling", r.Kind, e.Kind)
 		case e.Name == r.Name || e.Count+r.Count > 0:
 			d.add(n, key, "kind %q is listed twice; want one item with count, or items with different names", r.Kind)
 		default:

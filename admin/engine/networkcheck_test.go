@@ -101,7 +101,7 @@ func TestNetworkCheck_CoversAllNodesOnTheNetwork(t *testing.T) {
 		}
 		// This manager's own networks do not know it; the worker does not know the
 		// other task.
-		want := fmt.Sprintf("%s \"network %s is not on this node\" 0 []\nw1 \"\" 7 [\"a fault\"]\n  web.1.%s: ok \n  web.2.%s: not programmed the node has no entry for this endpoint\n",
+		want := fmt.Sprintf("%s \"network %s is not on this node\" 0 []\nw1 \"\" 7 [\"a fault\"]\n  web.1.%s: ok \n  web.2.%s: not programmed the node has no entry for this endpoint in its overlay network tables\n",
 			c.Nodes[0].Hostname, net.ID, p.task.ID, own.ID)
 		if diff := cmp.Diff(want, told(c)); diff != "" {
 			t.Error(diff)

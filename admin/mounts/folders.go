@@ -192,7 +192,7 @@ func (v *Folder) setOptions(in Input) error {
 	for _, m := range v.Mounts {
 		isSubpath := m.Folder == v && m.Source != v.Source
 		if settings := in.Project.Folders[m.Source]; isSubpath && len(settings.Options) > 0 {
-			return fmt.Errorf("%s: this path is stored in the volume of %s: set the options for that path instead", settings.Place, v.Key)
+			return fmt.Errorf("%s: this path is stored in the volume of %s: set the options for that parent path instead", settings.Place, v.Key)
 		}
 	}
 	options := in.Project.Folders[v.Source].Options

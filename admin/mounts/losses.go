@@ -89,7 +89,7 @@ func Losses(in Input, p Plan, inspect func(volume string) Content) (losses []str
 		case len(m.Lacking) > 0:
 			losses = append(losses, fmt.Sprintf("%s has files at %s that git ignores and that are missing from %s in this checkout: %s", m.Service.Name, plain(m.Target), m.Key, filetree.Some(m.Lacking)))
 		case leavesFolder:
-			losses = append(losses, fmt.Sprintf("%s had its data at %s in %s on %s, and would get volume %s there", m.Service.Name, plain(m.Target), m.Earlier.Data, names(m.Nodes), m.Folder.Name))
+			losses = append(losses, fmt.Sprintf("%s had its data at %s in %s on %s, and would get volume %s there instead of that directory", m.Service.Name, plain(m.Target), m.Earlier.Data, names(m.Nodes), m.Folder.Name))
 		}
 	}
 	return losses

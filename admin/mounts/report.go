@@ -35,7 +35,7 @@ func (p Plan) Lines(in Input) (all, news []string) {
 		if _, runs := s.Services[s.NameOf(h.service)]; h.outcome != "" {
 			isNewMount := !h.leftOut && !s.RunsWith(h.service, h.Source)
 			isNews := !runs || h.Create || isNewMount
-			add(fmt.Sprintf("%s: the node's path at %s %s", h.service.Name, plain(h.target), h.outcome), isNews)
+			add(fmt.Sprintf("%s: the host path to mount at %s %s", h.service.Name, plain(h.target), h.outcome), isNews)
 		}
 	}
 	for _, v := range p.Named {

@@ -64,7 +64,7 @@ func (m Manifest) Digest() string {
 // checkArchitecture returns an error if the system is for other machines.
 func (m Manifest) checkArchitecture() error {
 	if m.Architecture != "" && m.Architecture != runtime.GOARCH {
-		return fmt.Errorf("the update is for %s, and this machine is %s", m.Architecture, runtime.GOARCH)
+		return fmt.Errorf("wrong CPU architecture: the update is for %s, and this machine is %s", m.Architecture, runtime.GOARCH)
 	}
 	return nil
 }

@@ -95,7 +95,7 @@ func RollbackTarget(now State) (target *object.Release, doubt string) {
 	case target == nil:
 		return nil, ""
 	case present.IsRollback() && Lingers(present, now):
-		doubt = fmt.Sprintf("the last rollback has failed, and release %d may not be a good one", target.Number)
+		doubt = fmt.Sprintf("the last rollback has failed, and release %d might not work either", target.Number)
 	case present.Outcome == object.Succeeded && now.skipsExpired(target, origin):
 		doubt = fmt.Sprintf("releases between %d and %d are no longer in the history", target.Number, origin)
 	case !isUnfinishedRollback: // otherwise the user has chosen the target already

@@ -40,7 +40,7 @@ func (h handlers) unlockKey(w http.ResponseWriter, r *http.Request) error {
 	// such a manager has had a leader, it knows only the key that unlocked it.
 	if _, err := h.cluster.Swarm.Replica(); err != nil {
 		return errkind.Errorf(errdefs.ErrUnavailable, "this manager has had no leader since it started, and may have missed a key rotation: "+
-			"keep your saved key, and try again. 'skep swarm unlock-key' and GET /swarm/unlockkey show this manager's key without a leader")
+			"keep your saved key, and try again. 'skep swarm unlock-key' and GET /swarm/unlockkey show this manager's key even when there is no leader")
 	}
 	return writeKey(w, r, key)
 }

@@ -57,7 +57,7 @@ func ofCaller(ctx context.Context, name string) string {
 
 func (a *API) serveSession(w http.ResponseWriter, r *http.Request) error {
 	if r.Header.Get(sessionHeader) == "" {
-		return httpapi.Invalid("a session needs the header %s", sessionHeader)
+		return httpapi.Invalid("a request to open a build session needs the header %s", sessionHeader)
 	}
 	return upgrade(w, r, func(ctx context.Context, conn net.Conn) {
 		_ = a.keepSession(ctx, conn, r.Header) // a build that needs the session fails

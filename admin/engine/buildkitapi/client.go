@@ -63,7 +63,7 @@ func (c *client) session(ctx context.Context, id string) (session.Caller, error)
 	defer cancel()
 	s, err := c.sessions.Get(waiting, ofCaller(ctx, id), false)
 	if err != nil {
-		return nil, fmt.Errorf("wait for the client at /session: %w", err)
+		return nil, fmt.Errorf("wait for the build client to connect to /session: %w", err)
 	}
 	return s, nil
 }

@@ -155,7 +155,7 @@ func CheckNewTarget(s *store.Snapshot, name, stack string) error {
 		return nil
 	}
 	if custody.Known(secret) {
-		return httpapi.Invalid("cannot use secret %s as a backup target: an operator created it or added it to a service, so may know its password, "+
+		return httpapi.Invalid("cannot use secret %s as a backup target: an operator created it or added it to a service, and therefore might know its password, "+
 			"which would decrypt the swarm's keys. Create a new secret with a different password", name)
 	}
 	// An earlier version has left no marks, so the services that mount it now count, too.

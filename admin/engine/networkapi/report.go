@@ -29,7 +29,7 @@ func complete(s *store.Snapshot, report *object.NetworkCheck) {
 		}
 		for _, e := range expected {
 			if !known[e.ID] {
-				e.Result, e.Reason = object.CheckUnprogrammed, "the node has no entry for this endpoint"
+				e.Result, e.Reason = object.CheckUnprogrammed, "the node has no entry for this endpoint in its overlay network tables"
 				c.Endpoints = append(c.Endpoints, e)
 			}
 		}

@@ -102,7 +102,7 @@ func (p *API) changeContainer(w http.ResponseWriter, r *http.Request) error {
 	if (err == nil || errdefs.IsNotModified(err)) && c.Labels[rescheduleLabel] != "" {
 		if err := p.refreshRecord(context.WithoutCancel(r.Context()), c); err != nil {
 			// The leader's next round makes up for it.
-			p.cfg.Logger.WarnContext(r.Context(), "could not update record of container", "container", c.Name, "err", err)
+			p.cfg.Logger.WarnContext(r.Context(), "cannot update the stored settings that are used to reschedule a container; the leader will update them", "container", c.Name, "err", err)
 		}
 	}
 	if err == nil && r.Method == http.MethodDelete {

@@ -110,7 +110,7 @@ func (p *API) refreshImage(ctx context.Context, n *object.Node, s *Spec) {
 	if err == nil {
 		return
 	}
-	p.cfg.Logger.WarnContext(ctx, "a rescheduled container may get an old image", "container", s.Name, "image", s.Image, "err", err)
+	p.cfg.Logger.WarnContext(ctx, "cannot get the current image for a rescheduled container, so it might run an older one", "container", s.Name, "image", s.Image, "err", err)
 	if p.cfg.OldImage != nil {
 		p.cfg.OldImage(s.Image, fmt.Errorf("the rescheduled container %s may run an older image: %w", s.Name, err))
 	}

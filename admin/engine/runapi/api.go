@@ -142,7 +142,7 @@ func serviceOf(s *store.Snapshot, stack, name string) (*object.Service, error) {
 		return nil, errkind.Errorf(errdefs.ErrNotFound, "nothing found in stack: %.200s", stack)
 	}
 	slices.Sort(names)
-	return nil, errkind.Errorf(errdefs.ErrNotFound, "stack %s has no service %.200s: it has %s", stack, name, strings.Join(names, ", "))
+	return nil, errkind.Errorf(errdefs.ErrNotFound, "stack %s has no service %.200s: its services are %s", stack, name, strings.Join(names, ", "))
 }
 
 // renew keeps the lease of a run by rewriting the run unchanged, which tells the leader that it still has a client.

@@ -142,7 +142,7 @@ func (v *httpViewer) checkAuthorizer(service string, r *httpspec.Route) error {
 	case best == nil:
 		return fmt.Errorf("label %s: no route of this swarm serves %s%s", r.Label("forward-auth"), r.AuthHost, path)
 	case best.Auth != "" || best.AuthHost != "":
-		return fmt.Errorf("label %s: the route of %s%s needs authentication itself", r.Label("forward-auth"), r.AuthHost, path)
+		return fmt.Errorf("label %s: the route of %s%s needs authentication itself, so it cannot authenticate requests for another route", r.Label("forward-auth"), r.AuthHost, path)
 	}
 	return nil
 }

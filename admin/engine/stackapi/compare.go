@@ -62,10 +62,10 @@ func (a *API) compareVolume(ctx context.Context, s *store.Snapshot, stack string
 	v := volumes.Named(s, req.Volume)
 	isFolder := v != nil && (v.Labels[labelspec.Folder] != "" || v.Labels[labelspec.File] != "")
 	if !isFolder || v.Labels[api.StackLabel] != stack {
-		return state, errkind.Errorf(errdefs.ErrPermissionDenied, "volume %.200s does not hold a project directory of stack %.200s, so only an admin may compare it", req.Volume, stack)
+		return state, errkind.Errorf(errdefs.ErrPermissionDenied, "volume %.200s does not hold a project directory of stack %.200s, so only an admin may compare it with local files", req.Volume, stack)
 	}
 	if req.Record || !req.Since.IsZero() {
-		return state, errkind.Errorf(errdefs.ErrPermissionDenied, "only an admin may record the version of a volume")
+		return state, errkind.Errorf(errdefs.ErrPermissionDenied, "only an admin may record the version of a volume's files")
 	}
 	err := a.post(ctx, api.VolumeComparePath+"?volume="+url.QueryEscape(req.Volume), req.Question, &state)
 	state.Files = onlyConfirmed(state.Files, req.Files)
@@ -99,7 +99,7 @@ func (a *API) compareBind(ctx context.Context, s *store.Snapshot, stack string, 
 	for _, f := range req.Files {
 		i := slices.IndexFunc(sources, func(source string) bool { return strings.HasPrefix(f.Path+"/", source+"/") })
 		if i < 0 || f.Path != path.Clean(f.Path) {
-			return nil, errkind.Errorf(errdefs.ErrPermissionDenied, "stack %.200s does not mount %.200s, so only an admin may compare it", stack, f.Path)
+			return nil, errkind.Errorf(errdefs.ErrPermissionDenied, "stack %.200s does not mount %.200s, so only an admin may compare it with a local file", stack, f.Path)
 		}
 		for dir := path.Dir(f.Path); len(dir) > len(sources[i]) && !between[dir]; dir = path.Dir(dir) {
 			between[dir] = true

@@ -134,7 +134,7 @@ func whyNotReplaced(s *store.Snapshot, name string, role admin.Role) string {
 	kept := swarmstate.StackVariables(s, name)
 	hasAdminsValues := kept != nil && kept.AdminOnly
 	if role < admin.Admin && (hasAdminsValues || hostaccess.IsAdminsStack(s, name)) {
-		return "the stack has access to the host or an admin's variables, so only admins can replace its Compose file"
+		return "the stack has access to the host, or has variables that only admins can see, so only admins can replace its Compose file"
 	}
 	return ""
 }
@@ -171,6 +171,6 @@ func levelTooLow(s *store.Snapshot, what string, o object.Object) string {
 	if has >= needs {
 		return ""
 	}
-	return fmt.Sprintf("storing %s needs format level %d, and the swarm has level %d. The level rises when all managers have run this version for a week, "+
+	return fmt.Sprintf("storing %s needs format level %d, and the swarm has level %d. The format level of the swarm's stored state rises when all managers have run this version for a week, "+
 		"or immediately with 'skep swarm level --raise', after which you cannot downgrade", what, needs, has)
 }

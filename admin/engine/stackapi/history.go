@@ -27,7 +27,7 @@ func (a *API) showHistory(w http.ResponseWriter, r *http.Request) error {
 	if text := httpapi.Param(r, "after"); text != "" {
 		after, err := strconv.ParseUint(text, 10, 64)
 		if err != nil {
-			return httpapi.Invalid("after: %.40q is not a version", text)
+			return httpapi.Invalid("parameter after: %.40q is not a version number", text)
 		}
 		if err = a.awaitChange(r.Context(), name, after); err != nil {
 			return err

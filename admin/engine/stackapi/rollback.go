@@ -98,7 +98,7 @@ func (a *API) rejectVolumeSwitches(ctx context.Context, plan swarmapi.CheckedPla
 	if len(switches) == 0 {
 		return nil
 	}
-	return errkind.Errorf(errdefs.ErrFailedPrecondition, "nothing is rolled back: %s, which is missing everything written since. "+
+	return errkind.Errorf(errdefs.ErrFailedPrecondition, "nothing is rolled back: %s, which is missing everything written since the service stopped using it. "+
 		"To keep the current data, deploy the older code with the current volumes. To use the old data, run 'skep stack rollback --switch-volumes %s %d'",
 		strings.Join(switches, ", and "), stack, target)
 }

@@ -124,7 +124,7 @@ func (a *LogAPI) keptOf(ctx context.Context, s *store.Snapshot, o *object.Servic
 				// The warning is a log line, and Docker's client inspects its task, so make one up.
 				placeholder := endedTask{Task: logline.Task{ID: "on-" + n.ID, Service: o.ID}, node: n.ID}
 				a.ended.add(placeholder)
-				err = fmt.Errorf("node %s may have logs of stopped tasks: %w", n.Description.Hostname, err)
+				err = fmt.Errorf("the logs might be incomplete, because node %s may have logs of stopped tasks that could not be read: %w", n.Description.Hostname, err)
 				missed = append(missed, httpapi.LogEntry{Line: logline.Warning(q.Since, err), Details: detailsOf(placeholder.object())})
 			}
 			for _, t := range tasks {

@@ -75,7 +75,7 @@ func checkStarted(was, spec swarm.ServiceSpec) error {
 	after, _ := labelspec.List(spec.Labels[labelspec.After]) // package startorder refuses a wrong list
 	for _, name := range names {
 		if !slices.Contains(after, name) {
-			return fmt.Errorf("label %s: %.80q is not in the label %s", labelspec.AfterStarted, name, labelspec.After)
+			return fmt.Errorf("label %s: %.80q is not in the label %s: list the service in both labels", labelspec.AfterStarted, name, labelspec.After)
 		}
 	}
 	return nil

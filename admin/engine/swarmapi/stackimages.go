@@ -108,7 +108,7 @@ func (p *stackPlanner) pin(ctx context.Context, spec *swarm.ServiceSpec, req api
 	// With pull_policy: missing, any image that a node has under the name will do.
 	takesAny := slices.Contains(req.KeepImages, spec.Name) && !pinner.isUnknown
 	if pinner.isUnresolved && !takesAny {
-		result.withheld = fmt.Sprintf("%s may not get the newest %s, because its registry has not resolved the tag: %s", spec.Name, pinner.name.tag, pinner.cause)
+		result.withheld = fmt.Sprintf("%s might not get the newest %s, because its registry has not resolved the tag: %s", spec.Name, pinner.name.tag, pinner.cause)
 	}
 	// If the client sends the steps itself, the handler of its request needs the result of this lookup.
 	if pinner.taken != nil {

@@ -96,7 +96,7 @@ func (a *API) serviceWarnings(spec swarm.ServiceSpec) []string {
 	}
 	for _, m := range c.Mounts {
 		if m.ReadOnly && receivesMounts(m) {
-			warnings = append(warnings, fmt.Sprintf("service %s mounts %s read-only, but can write to disks that are mounted there later: "+
+			warnings = append(warnings, fmt.Sprintf("service %s mounts %s read-only, but can write to disks that are mounted there later on the node: "+
 				"to hide those, use the propagation rprivate", spec.Name, m.Source))
 		}
 	}

@@ -82,7 +82,7 @@ func anonymousWarnings(s *store.Snapshot, old *object.Service, spec swarm.Servic
 		})
 		if isWritten := point.Type == mount.TypeVolume && point.RW; isWritten && !isNamed {
 			warnings = append(warnings, fmt.Sprintf("the next task of service %s starts without the files at %s, which are in the anonymous volume %s "+
-				"until the old task leaves the history ('skep service ps %[1]s' shows its node): to keep files there, mount a named volume", old.Spec.Name, point.Destination, point.Name))
+				"until the old task is removed from the task history ('skep service ps %[1]s' shows its node): to keep files there, mount a named volume", old.Spec.Name, point.Destination, point.Name))
 		}
 	}
 	return warnings

@@ -37,7 +37,7 @@ func failoverStatus(s *store.Snapshot, usage *volumes.Usage, v *object.Volume) *
 	// The leader has recorded no obstacle, but the volume is ready only once its home holds the lease.
 	leaseHeld := v.Lease != nil && v.Lease.Held
 	if out.NotReady == "" && !leaseHeld {
-		out.NotReady, out.NotReadySince = "its home node does not hold the failover lease yet", v.UpdatedAt
+		out.NotReady, out.NotReadySince = "its home node does not hold the failover lease yet, which ensures that only one node writes to the volume", v.UpdatedAt
 	}
 	return out
 }

@@ -80,7 +80,7 @@ func (a *FolderAPI) routes(wrapFiles, wrapPaths func(httpapi.Handler) httpapi.Ha
 	served := func(h httpapi.Handler) httpapi.Handler {
 		if a.Files == nil {
 			h = func(http.ResponseWriter, *http.Request) error {
-				return errkind.Errorf(errdefs.ErrNotImplemented, "this server does not copy the files of volumes")
+				return errkind.Errorf(errdefs.ErrNotImplemented, "this node does not support copying files to or from volumes")
 			}
 		}
 		return wrapFiles(h)

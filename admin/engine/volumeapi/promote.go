@@ -152,7 +152,7 @@ func (a *API) promote(w http.ResponseWriter, r *http.Request) error {
 	case req.Empty && len(req.Fills) == 0: // no loss was confirmed, so only an unused volume may start empty
 		return a.change(w, r, startEmpty)
 	case len(req.Copies)+len(req.Fills) == 0:
-		return httpapi.Invalid("the request does not specify a copy")
+		return httpapi.Invalid("the request does not specify a copy of the volume to promote")
 	}
 	s, err := a.State.Read(ctx)
 	if err != nil {

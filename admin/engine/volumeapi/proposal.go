@@ -94,7 +94,7 @@ func describeRecovery(proposal *api.Promotions, s *store.Snapshot, v *object.Vol
 	for _, member := range plan.Empty {
 		addFill(member, nil)
 		if b := member.Backup.Last; b != nil && member.Target != "" {
-			proposal.Notes = append(proposal.Notes, fmt.Sprintf("The last backup of volume %s is not used (%s).", member.Name, backupSummary(proposal.Now, b)))
+			proposal.Notes = append(proposal.Notes, fmt.Sprintf("The last backup of volume %s is not used (%s), so the volume starts empty.", member.Name, backupSummary(proposal.Now, b)))
 		}
 		if member.Labels[labelspec.Folder]+member.Labels[labelspec.File] != "" {
 			proposal.Notes = append(proposal.Notes, fmt.Sprintf("Volume %s got its initial files from a Compose project. Copy them in again with 'skep volume cp'.", member.Name))

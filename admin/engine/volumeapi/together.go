@@ -114,7 +114,7 @@ func companionNotes(volume string, b object.Backup, others []companion) (notes [
 		case c.err != nil:
 			notes = append(notes, fmt.Sprintf("The backups of volume %s could not be compared with this one: %v.", c.name, c.err))
 		case match != nil:
-			notes = append(notes, fmt.Sprintf("Backup %.8s of volume %s is from the same point in time. Unless you restore that, too, use 'skep volume restore --together %s' to restore both at once.",
+			notes = append(notes, fmt.Sprintf("Backup %.8s of volume %s is from the same point in time. Unless you restore that backup separately, use 'skep volume restore --together %s' to restore both volumes at once.",
 				match.ID, c.name, volume))
 		case len(c.backups) > 0:
 			notes = append(notes, fmt.Sprintf("Volume %s has no backup from the same point in time.", c.name))

@@ -278,7 +278,7 @@ func TestRead_SaysThatTheDiskIsTooSmall(t *testing.T) {
 	if err := swarm(t, 512).Write(f); err != nil {
 		t.Fatal(err)
 	}
-	const want = "partition 3 has sectors 36864 to 102399; the disk has 34 to 65502 for partitions"
+	const want = "partition 3 has sectors 36864 to 102399; the disk has only sectors 34 to 65502 for partitions"
 	if _, err := gpt.Read(f, size/2, 512); err == nil || !strings.Contains(err.Error(), want) {
 		t.Errorf("got %v; want %s", err, want)
 	}

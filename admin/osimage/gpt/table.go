@@ -139,7 +139,7 @@ func (t *Table) check() error {
 		case len(utf16.Encode([]rune(p.Name))) > nameUnits:
 			return fmt.Errorf("partition %d: name %q is longer than %d characters", p.Number, p.Name, nameUnits)
 		case p.First > p.Last || p.First < t.firstUsable || p.Last > t.lastUsable():
-			return fmt.Errorf("partition %d has sectors %d to %d; the disk has %d to %d for partitions",
+			return fmt.Errorf("partition %d has sectors %d to %d; the disk has only sectors %d to %d for partitions",
 				p.Number, p.First, p.Last, t.firstUsable, t.lastUsable())
 		case i > 0 && p.First <= sorted[i-1].Last:
 			return fmt.Errorf("partitions %d and %d overlap", sorted[i-1].Number, p.Number)
