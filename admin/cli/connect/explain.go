@@ -122,7 +122,7 @@ func (f failure) hint() string {
 	case down && f.says("tls: expired certificate", "certificate has expired or is not yet valid"):
 		// The user's certificate has not expired by this computer's clock, so a new one would not help.
 		return "The node's clock or this computer's is probably wrong: compare them with 'date'. On the OS image, set the clock in the firmware, " +
-			"or make a time server reachable (network.ntp in the node file). If both are right, a certificate in the node's admin.tls has expired."
+			"or make a time server reachable (network.ntp in the node file). If both clocks are right, a certificate in the node's admin.tls has expired."
 	case down && f.signedBySwarm && f.says("remote error: tls:", "certificate signed by unknown authority"):
 		return "The node is not part of this swarm, or has not received the swarm's users. An admin can see why with 'skep status'. If the swarm's format level is below 5, an admin must run: skep credentials add-nodes"
 	case down && f.signedBySwarm && f.says("x509: certificate is", "x509: cannot validate"):
@@ -157,9 +157,9 @@ func (f failure) otherManagers() string {
 		others = slices.DeleteFunc(slices.Clone(others), func(host string) bool { return ipOf(host).IsPrivate() })
 	}
 	if len(others) == 0 {
-		return "The context has no other public address. For another manager: " + f.skep("tcp://ADDRESS:"+f.port()) + " COMMAND"
+		return "The context has no other public address. To use another manager, run: " + f.skep("tcp://ADDRESS:"+f.port()) + " COMMAND"
 	}
-	return fmt.Sprintf("The context's other managers are %s. For one of them: %s COMMAND", strings.Join(others, ", "), f.skep(others[0]))
+	return fmt.Sprintf("The context's other managers are %s. To use one of them, run: %s COMMAND", strings.Join(others, ", "), f.skep(others[0]))
 }
 
 // ipOf returns the IP address in tcp://HOST:PORT. It is invalid for a name.

@@ -100,9 +100,9 @@ func (p *Plan) compareTaken(ctx context.Context, in mounts.Input, onNode describ
 			conflicts = conflicts[1:]
 		}
 		if len(conflicts) > 0 {
-			p.withhold(fmt.Sprintf("changes to %s are not deployed, because tasks may have changed the same files on %s: %s", v.Key, v.From.Node.Name, folder.name(v.Key, conflicts)),
-				fmt.Sprintf("Before volume %s exists, make those files the same in %s and in %s on %s, or list them in .gitignore if they are data. "+
-					"Afterwards, deploy once with the node's version of those files, and then with your changes", v.Name, v.Key, v.From.Path, v.From.Node.Name))
+			p.withhold(fmt.Sprintf("changes to %s are not deployed, because tasks may have changed the same files on node %s, and those changes would be overwritten: %s", v.Key, v.From.Node.Name, folder.name(v.Key, conflicts)),
+				fmt.Sprintf("If volume %s does not exist yet, make those files the same in %s and in %s on %s, or list them in .gitignore if they are data. "+
+					"If the volume already exists, deploy once with the node's version of those files, and then with your changes", v.Name, v.Key, v.From.Path, v.From.Node.Name))
 			continue
 		}
 		v.firstEdits = edited
@@ -141,7 +141,7 @@ func findLeftBehind(in mounts.Input, paths []*mounts.Path, onNode describers) {
 				}
 			}
 			if len(others) > 0 {
-				alert(in, "%s no longer sees the files that exist only in %s on %s; they remain on that node: %s", m.Service.Name, m.Earlier.Data, n.Name, filetree.Some(others))
+				alert(in, "service %s no longer sees the files that exist only in %s on %s; they remain on that node: %s", m.Service.Name, m.Earlier.Data, n.Name, filetree.Some(others))
 			}
 		}
 	}

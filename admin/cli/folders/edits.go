@@ -40,7 +40,7 @@ func (v *volume) report(ctx context.Context, in mounts.Input, ask asker) (withhe
 	case v.comparison == arrives:
 		// The services already carry this version, so no task is replaced, but the volume lacks it. A job of
 		// a failed release may have brought another version, or the tasks are yet to start.
-		alert(in, "volume %s gets the files of %s only when a task starts: if none does, run 'skep service update --force %s'", v.Name, v.Key, in.Swarm.NameOf(first))
+		alert(in, "volume %s gets the files of %s only when a task starts: if no task starts, run 'skep service update --force %s'", v.Name, v.Key, in.Swarm.NameOf(first))
 	case v.comparison == conflicts && change != nil:
 		return []string{filetree.Withheld(v.Key, change.Conflicts)}
 	case v.comparison != unknown || v.here.version == "" || v.Carried[first].ID != v.here.version:

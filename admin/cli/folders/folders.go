@@ -135,7 +135,7 @@ func plan(ctx context.Context, in mounts.Input, ask asker, onNode describers) (_
 		return nil, cmp.Or(refuseCopy(in, p.mounts), release.RefuseLosses(losses, "add --allow-empty"))
 	}
 	for _, loss := range losses {
-		alert(in, "%s. The data stays where it is", loss)
+		alert(in, "%s. The existing data is not moved or deleted", loss)
 	}
 	lines, news := p.mounts.Lines(in)
 	p.Lines = lines

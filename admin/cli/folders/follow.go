@@ -73,7 +73,7 @@ func usersOf(in mounts.Input, v api.Volume) (list []*types.ServiceConfig) {
 // begin starts the move. The swarm refuses it until the services have their new constraints.
 func (m move) begin(ctx context.Context, c client.APIClient, out command.Streams) {
 	if err := apiclient.Post(ctx, c, route(m.volume.Name)+"/move", api.MoveRequest{Node: m.to.ID}, nil); err != nil {
-		fmt.Fprintln(out.Err(), apiclient.Printable(fmt.Sprintf("Warning: volume %s stays on %s, where its service may not run: %v", m.volume.Name, m.volume.Home, err)))
+		fmt.Fprintln(out.Err(), apiclient.Printable(fmt.Sprintf("Warning: volume %s stays on %s, where its service is not allowed to run, because the move failed to start: %v", m.volume.Name, m.volume.Home, err)))
 		return
 	}
 	fmt.Fprintln(out.Out(), apiclient.Printable(fmt.Sprintf("Moving volume %s to %s, where its service will run", m.volume.Name, m.to.Name)))

@@ -206,8 +206,8 @@ func (v *volume) reportLibraries(in mounts.Input) (withheld []string) {
 	if len(libraries) == 0 {
 		return nil
 	}
-	text := fmt.Sprintf("libraries in %s changed but were not deployed, because tasks may have installed those in volume %s: %s. "+
-		"Put them into the image and mount a volume over their directory, or remove it from this checkout if tasks install it", v.Key, v.Name, filetree.Some(libraries))
+	text := fmt.Sprintf("libraries in %s changed but were not deployed, because tasks may have installed their own versions in volume %s: %s. "+
+		"Put them into the image and mount a volume over their directory, or remove that directory from this checkout if tasks install the libraries", v.Key, v.Name, filetree.Some(libraries))
 	if v.Takes() {
 		return []string{text}
 	}

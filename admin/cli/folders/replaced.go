@@ -74,7 +74,7 @@ func (p *Plan) codeLabel(ctx context.Context, in mounts.Input, s *types.ServiceC
 			continue
 		}
 		files := nodeFolder{path: c.NodePath}.name(c.Key, changed)
-		text := fmt.Sprintf("%s may still have the old %s, which changed on its node after its task started", s.Name, files)
+		text := fmt.Sprintf("%s may still have the old %s, which changed on the node after the service's task started", s.Name, files)
 		remedy := fmt.Sprintf("Restart it with 'skep service update --force %s'", in.Swarm.NameOf(s))
 		// A file with a time in the future is also newer than every task.
 		staysNewer := c.mayBeRewritten() || !slices.ContainsFunc(changed, func(e editedFile) bool { return e.theirs.Before(time.Now()) })

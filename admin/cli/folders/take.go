@@ -128,7 +128,7 @@ func (f filler) awaitWriters(ctx context.Context, v *volume) error {
 		case err != nil || writer == "":
 			return err
 		case time.Now().After(deadline):
-			return fmt.Errorf("service %s still writes to it after %v", writer, patienceForWriters)
+			return fmt.Errorf("service %s still writes to the directory after a wait of %v", writer, patienceForWriters)
 		}
 		select {
 		case <-ctx.Done():

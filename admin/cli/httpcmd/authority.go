@@ -25,7 +25,7 @@ const maxCredentials = 1 << 20
 func authorityFlags(cmd *cobra.Command) {
 	cmd.Flags().String("eab-kid", "", "Key ID of your account with the CA (external account binding); '' for none")
 	cmd.Flags().String("eab-hmac-file", "", "File with the HMAC key for --eab-kid, or - for standard input")
-	cmd.Flags().BoolP("yes", "y", false, "Do not ask before another --directory replaces valid certificates")
+	cmd.Flags().BoolP("yes", "y", false, "Do not ask for confirmation when changing --directory (the CA) would replace valid certificates")
 }
 
 // withAuthority adds the values of the flags from [authorityFlags] to a change of the proxy's settings.

@@ -129,7 +129,7 @@ func notes(s api.HTTPStatus) []string {
 	lines := []string{whereItRuns(s.Nodes)}
 	for _, n := range s.Nodes {
 		if n.Error != "" {
-			lines = append(lines, apiclient.Printable(fmt.Sprintf("The requests of %s are not counted: %s", n.Name, n.Error)))
+			lines = append(lines, apiclient.Printable(fmt.Sprintf("Requests served by node %s are not counted in this list: %s", n.Name, n.Error)))
 		}
 	}
 	for _, r := range s.Routes {

@@ -54,7 +54,7 @@ func logsCommand(docker command.Cli) *cobra.Command {
 	var follow bool
 	var since, until, status, tail string
 	cmd := &cobra.Command{
-		Use: "logs [OPTIONS] [SERVICE]", Short: "Show the latest requests of all nodes", Args: dockercli.RequiresMaxArgs(1),
+		Use: "logs [OPTIONS] [SERVICE]", Short: "Show the latest HTTP requests that the proxy served on all nodes", Args: dockercli.RequiresMaxArgs(1),
 
 		DisableFlagsInUseLine: true,
 		RunE: func(c *cobra.Command, args []string) error {

@@ -40,7 +40,7 @@ func (s ProofSide) Dials(c Check) ([]ProofDial, error) {
 		return s.overNetwork(c), nil
 	case HealthCheck:
 		if n := s.healthy(c.Service); n < c.Healthy {
-			return nil, fmt.Errorf("%d of %d containers pass it", n, c.Healthy)
+			return nil, fmt.Errorf("%d of %d containers pass the health check", n, c.Healthy)
 		}
 	}
 	return nil, nil

@@ -132,7 +132,7 @@ func TestDials_WantAsManyHealthyContainers(t *testing.T) {
 		t.Errorf("while it is healthy: %s", got)
 	}
 	side.Machines[0].Containers[0].Healthy = false
-	if got := dialsOf(side, checks, HealthCheck); got != "0 of 1 containers pass it" {
+	if got := dialsOf(side, checks, HealthCheck); got != "0 of 1 containers pass the health check" {
 		t.Errorf("got %q", got)
 	}
 }

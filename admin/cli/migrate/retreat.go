@@ -51,7 +51,7 @@ func (s *session) written(ctx context.Context, e *entry) string {
 		}
 	}
 	if err != nil {
-		return fmt.Sprintf("The services may have written (%v)", err)
+		return fmt.Sprintf("The services may have written to their volumes (the check failed: %v)", err)
 	}
 	return ""
 }

@@ -85,7 +85,7 @@ func perSize(st *state, g *plan.Group) string {
 
 func (s *session) showNextStep(why error) {
 	s.say("")
-	s.say("The machines and their volumes were not checked, nor were containers that only a Skep node on their machine can list: %v", why)
+	s.say("The machines and their volumes were not checked, and some containers may be missing from this plan, because these checks need a Skep node for each machine: %v", why)
 	if s.remote() {
 		s.say("Create a Skep swarm on the new machines, and specify one of its managers with --host or --context.")
 		return

@@ -168,7 +168,7 @@ func (r *run) plan(ctx context.Context, machines []*machine) error {
 		plans = makePlans(all, r.swarm.state, r.options)
 		for _, p := range plans {
 			if p.isOldEntryUp {
-				return errors.Join(errors.New("an old entry is not down yet"), r.swarm.refresh(ctx))
+				return errors.Join(errors.New("the swarm's old node entry for this machine is not marked as down yet"), r.swarm.refresh(ctx))
 			}
 		}
 		return nil

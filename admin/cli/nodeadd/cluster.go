@@ -148,7 +148,7 @@ func (c *cluster) advice(locked, leaderless string) string {
 	case leaderless != "":
 		return fmt.Sprintf("Start the other managers. If they are gone for good, '%s status' says how to continue with this one", c.command(leaderless))
 	}
-	return fmt.Sprintf("Start its managers. If they are gone for good, prepare a machine for a backup with 'skep node add --install-only MACHINE',\n"+
+	return fmt.Sprintf("Start its managers. If they are gone for good, prepare a machine for restoring a backup with 'skep node add --install-only MACHINE',\n"+
 		"or use 'skep context rm --force %s' to start over", c.name)
 }
 

@@ -140,7 +140,7 @@ func (p payload) whyKeep(s survey, wouldLock bool) string {
 	case order < 0 || order == 0 && !replacesUpload:
 		return "the package is not newer"
 	case s.get("binary") != "/usr/bin/skep" || s.is("packaged") && !isPackage:
-		return "it was installed in another way"
+		return "it was installed in another way (at another path, or by the package manager)"
 	case wouldLock:
 		return "an upgrade would lock this manager"
 	}

@@ -32,10 +32,10 @@ func (r *run) showOldEntry(ctx context.Context, m *machine) {
 	var loss api.NodeLoss
 	err := apiclient.Get(ctx, r.swarm.manager, "/skep/nodes/"+old.ID+"/if-lost", &loss)
 	for _, data := range loss.Data {
-		lines = append(lines, fmt.Sprintf("It held %s %s. Lost if its disk is gone: %s", data.Type, data.Name, data.Lost))
+		lines = append(lines, fmt.Sprintf("The old node held %s %s. Lost if its disk is gone: %s", data.Type, data.Name, data.Lost))
 	}
 	if slices.ContainsFunc(loss.Data, func(d api.LostData) bool { return d.Type == "local volume" }) {
-		lines = append(lines, "Services that wait for a local volume will start, with an EMPTY one if it is gone. To restore their data first, scale them to 0.")
+		lines = append(lines, "Services that wait for a local volume will start, with an EMPTY volume if the old one is gone. To restore their data first, scale them to 0.")
 	}
 	if err != nil {
 		lines = append(lines, "Cannot determine which data it held: "+remoteMessage(err))
@@ -98,7 +98,7 @@ func (r *run) removeOldEntry(ctx context.Context, m *machine) error {
 		return nil
 	}
 	if now := r.swarm.state.node(old.ID); now != nil && now.Status.State == swarm.NodeStateReady {
-		return fmt.Errorf("node %s has come back, so it is another machine and was not removed", old.ID)
+		return fmt.Errorf("node %s was not removed: it is up again, so it cannot be an old entry of the machine that is being added", old.ID)
 	}
 	// Placement constraints refer to the labels.
 	err := r.swarm.editNode(ctx, m.facts.swarm.NodeID, func(spec *swarm.NodeSpec) {

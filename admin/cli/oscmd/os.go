@@ -34,8 +34,8 @@ func Command(docker command.Cli) *cobra.Command {
 	}
 	cmd.AddCommand(
 		osStatusCommand(docker), osLogsCommand(docker), addForce(osUpdateCommand(docker)), addForce(osRollbackCommand(docker)),
-		addForce(osPowerCommand(docker, "reboot", "Reboot a node; its tasks move to other nodes, or wait for it if they use a volume")),
-		osPowerCommand(docker, "poweroff", "Power off a node; its tasks move to other nodes, or wait for it if they use a volume"),
+		addForce(osPowerCommand(docker, "reboot", "Reboot a node; its tasks move to other nodes, except those with a volume, which wait until the node is back")),
+		osPowerCommand(docker, "poweroff", "Power off a node; its tasks move to other nodes, except those with a volume, which wait until the node is back"),
 		osInstallCommand(docker), osResetCommand(docker), osKeyCommand(docker), osSignCommand(docker),
 		osDisksCommand(docker),
 		listCommand(docker, "network", "Show a machine's network interfaces, addresses and routes", networkRows),
@@ -81,7 +81,7 @@ func printOS(out io.Writer, s object.OS) error {
 	case s.Live:
 		line(s.Running, "runs from memory; install it with skep os install")
 	case s.Trial:
-		line(s.Running, "runs, on trial until it was healthy for a minute")
+		line(s.Running, "runs, on trial until the node has been healthy for a minute")
 	default:
 		line(s.Running, "runs")
 	}

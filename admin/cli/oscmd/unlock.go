@@ -20,7 +20,7 @@ func osUnlockCommand(docker command.Cli) *cobra.Command {
 		Use:   "unlock",
 		Short: "Unlock a machine's encrypted data partition",
 		Long: "Unlock a machine's encrypted data partition with its key or its recovery key.\n\n" +
-			"The key is read from the terminal or standard input. On a new machine, the first key that you enter becomes the key of the partition.",
+			"The key is read from the terminal or standard input. On a new machine, the first key that you enter becomes the encryption key of the data partition.",
 		Args: dockercli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			const route = "/skep/os/unlock"

@@ -40,7 +40,7 @@ func RebalanceCommand(docker command.Cli) *cobra.Command {
 		DisableFlagsInUseLine: true,
 		RunE:                  func(cmd *cobra.Command, args []string) error { return r.services(cmd.Context(), args) },
 	}
-	cmd.Flags().BoolVarP(&r.detach, "detach", "d", false, "Leave the moves to the managers, and do not wait")
+	cmd.Flags().BoolVarP(&r.detach, "detach", "d", false, "Exit immediately; the managers move the tasks in the background")
 	return cmd
 }
 

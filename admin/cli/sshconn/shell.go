@@ -145,7 +145,7 @@ func (s *Shell) Sudo(ctx context.Context, password func(isRetry bool) (string, e
 }
 
 // ErrNotShared is returned by [Shell.ShareLogin] for a release that does not multiplex. The shell is then closed.
-var ErrNotShared = errors.New("this release of Skep needs a login for each connection")
+var ErrNotShared = errors.New("the server's version of Skep needs a separate SSH login for each connection")
 
 // ShareLogin makes t.Dial use this login, with the shell's privileges. The node must be running. The shell stays usable.
 func (s *Shell) ShareLogin(ctx context.Context, t Target) error {

@@ -51,7 +51,7 @@ func (f *follower) report(ctx context.Context, r api.Release) error {
 	why := printableLines(strings.Join(append([]string{r.Error}, r.Withheld...), "\n"))
 	switch {
 	case r.Outcome == object.Superseded:
-		return fmt.Errorf("stack %s was changed again before this release had a result:\n%s", f.stack, why)
+		return fmt.Errorf("stack %s was changed again before this release had succeeded or failed:\n%s", f.stack, why)
 	case r.Origin != 0:
 		return fmt.Errorf("the rollback of stack %s has failed:\n%s", f.stack, why)
 	case slices.ContainsFunc(r.Services, isUnsent):

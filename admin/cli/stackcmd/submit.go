@@ -51,7 +51,7 @@ func (s target) submit(ctx context.Context, stack string, req api.ReleaseRequest
 	// option with --atomic, which needs a stored release.
 	if isUnreadableRequest(err) && !req.Atomic {
 		reply, err = s.planHere(ctx, stack, req)
-		reply.NotStored = "its services are too large for one release"
+		reply.NotStored = "the stack's service definitions are too large to store as one release"
 	}
 	return reply, err
 }

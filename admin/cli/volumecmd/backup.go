@@ -146,7 +146,7 @@ container of the service that has no network. Only what it writes to this volume
 		Args: cli.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error { return c.runRestore(cmd.Context(), args[0], req, yes) },
 	}
-	cmd.Flags().StringVar(&req.Snapshot, "snapshot", "", "The ID of the backup (default: the volume's newest without a problem)")
+	cmd.Flags().StringVar(&req.Snapshot, "snapshot", "", "The ID of the backup (default: the volume's newest backup that has no known problem)")
 	cmd.Flags().StringVar(&req.Node, "node", "", "Node to restore the data on (default: the volume's home node, if it is up)")
 	cmd.Flags().StringVar(&req.As, "as", "", "Restore into a new volume of this name")
 	cmd.Flags().StringVar(&req.From, "from", "", fromUsage)

@@ -102,7 +102,7 @@ func (c swarmBackupCommands) backUp(ctx context.Context, target, verb string, bo
 	for asked := uint64(0); err == nil; err = apiclient.Get(ctx, c.docker.Client(), route, &all) {
 		i := slices.IndexFunc(all, func(s backup.TargetStatus) bool { return s.Target == target && !s.Off })
 		if i < 0 {
-			return fmt.Errorf("the backups to %s were turned off meanwhile", target)
+			return fmt.Errorf("the backups to %s were turned off while this command was waiting for the backup", target)
 		}
 		if asked == 0 {
 			asked = all[i].Asked

@@ -51,7 +51,7 @@ func (c commands) verified(asked, v api.Volume) (bool, error) {
 	case pending:
 		return false, nil
 	case b.Reply == nil || b.Reply.Snapshot != asked.Backup.VerifySnapshot:
-		return false, fmt.Errorf("somebody has asked for another backup of volume %s to be verified: run the command again", v.Name)
+		return false, fmt.Errorf("this verification was superseded by a request to verify another backup of volume %s: run the command again", v.Name)
 	}
 	r := b.Reply
 	name := fmt.Sprintf("%.8s of volume %s", r.Snapshot, v.Name)

@@ -82,7 +82,7 @@ func (f *Finish) checkMoved(in Input, g *Group) {
 	}
 	for _, s := range g.Services {
 		if !slices.Contains(in.Skep.Services, s.Spec.Name) {
-			f.note("service %s has moved, and is no longer in Skep", s.Spec.Name)
+			f.note("service %s has moved, and is no longer in Skep: it was removed after the migration", s.Spec.Name)
 		}
 	}
 	for _, v := range g.Volumes {

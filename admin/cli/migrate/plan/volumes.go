@@ -148,7 +148,7 @@ func (g *Group) addVolume(in Input, u *use) {
 		g.refuse("Skep has a volume %s already: remove it if you don't need its data", u.name)
 	case len(u.pinnedTo()) > 1 && in.Homes[u.name] == "":
 		// Constraints hold the users on different nodes, so each has always had its own data.
-		g.note("volume %s stays a local volume on each of %s, because constraints pin its services to those nodes", u.name, describe(in, u.name, u.pinnedTo()))
+		g.note("volume %s stays a local volume on each of the nodes %s, with separate data, because constraints pin its services to those nodes", u.name, describe(in, u.name, u.pinnedTo()))
 		for _, node := range u.pinnedTo() {
 			g.addCopy(in, Volume{Name: u.name, Node: node, Users: u.users, PerNode: true})
 		}
@@ -224,7 +224,7 @@ func (g *Group) guess(in Input, u *use) []string {
 	nodes := distinct(u.past, holders(in, u.name))
 	switch {
 	case len(nodes) > 1:
-		g.refuse("volume %s is on %s: choose the node to copy it from with --volume %[1]s=NODE", u.name, describe(in, u.name, nodes))
+		g.refuse("volume %s is on %s: each node has its own data, so choose the node to copy it from with --volume %[1]s=NODE", u.name, describe(in, u.name, nodes))
 		return nil
 	case len(nodes) == 0 && in.Skep != nil:
 		g.note("volume %s was not found on any node", u.name)
