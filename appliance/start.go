@@ -77,7 +77,7 @@ func configureNode(ctx context.Context, path string, logs io.Writer) (*node, err
 	n := newNode(cfg, logs)
 	n.machine.file = nodefile.New(start, n.configurer, n.logger.With("part", "node file"))
 	if start.Problem != "" {
-		n.logger.ErrorContext(ctx, "the node file is not used", "reason", start.Problem)
+		n.logger.ErrorContext(ctx, "because of an error, the node file is not used", "reason", start.Problem)
 	}
 	raisePriority(ctx, n.logger)
 	if err = hostos.Adapt(cfg); err != nil {

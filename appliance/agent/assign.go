@@ -19,12 +19,12 @@ import (
 func (s *session) receiveAssignments(ctx context.Context, part *wire.Assignments, tasks *errgroup.Group) error {
 	if s.pending == nil {
 		if !part.Complete && (s.version == "" || part.AppliesTo != s.version) {
-			return fmt.Errorf("assignments apply to %q, not to %q", part.AppliesTo, s.version)
+			return fmt.Errorf("the manager's changes to the task assignments apply to %q, but this node has version %q of the assignments", part.AppliesTo, s.version)
 		}
 		s.pending = part
 	} else {
 		if part.ResultsIn != s.pending.ResultsIn {
-			return fmt.Errorf("assignments %q end before they are complete", s.pending.ResultsIn)
+			return fmt.Errorf("the manager started a new set of task assignments before it had sent all of version %q", s.pending.ResultsIn)
 		}
 		s.pending.Items = append(s.pending.Items, part.Items...)
 	}

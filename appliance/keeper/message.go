@@ -56,7 +56,7 @@ func (m message) close() {
 
 func (m message) adopt(r *dns.Resolver) error {
 	if len(m.files) != 2 {
-		return fmt.Errorf("name server of %s has %d sockets", m.ID, len(m.files))
+		return fmt.Errorf("received the DNS server of %s with %d sockets instead of 2", m.ID, len(m.files))
 	}
 	return r.Adopt(m.Server, m.files[0], m.files[1])
 }

@@ -150,7 +150,7 @@ func (e *entrance) joinOnce(ctx context.Context, j *joining) error {
 			more := append([]string{other.Leader.Addr}, address.BySameCard(to, address.Expand(ctx, append(other.Others, to)))...)
 			guesses = append(guesses, more...)
 			queue = slices.Concat(more, queue)
-			err = fmt.Errorf("%w, and advertises %s: if this machine cannot reach that, join at the leader's public address", err, other.Leader.Addr)
+			err = fmt.Errorf("%w, and advertises %s: if this machine cannot reach that address, join at the leader's public address", err, other.Leader.Addr)
 		}
 		if _, foreign := errors.AsType[*control.FingerprintError](err); foreign && slices.Contains(guesses, to) {
 			continue // seen from here, that address is another swarm's

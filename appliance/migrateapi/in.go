@@ -72,7 +72,7 @@ func (j *job) place(ctx context.Context) error {
 	}
 	if !j.Volumes.IsDirectory(j.Volume) {
 		// Containers would mount what its options name, and never see the data.
-		return errors.New("this node has a volume of that name with options: remove it")
+		return errors.New("this node already has a volume of that name, and its driver options would hide the migrated data: remove that volume")
 	}
 	if err := unix.Rename(from, to); err != nil {
 		return fmt.Errorf("rename the copy to %s: %w", to, err)

@@ -99,7 +99,7 @@ func (s systemd) checkDataDir(dir string) error {
 			continue
 		}
 		if isMounted, _ := mountinfo.Mounted(e.Point); !isMounted { // it fails for a directory that does not exist
-			return fmt.Errorf("%s belongs on the disk at %s, which is not mounted: mount it, or remove its line from /etc/fstab to start as a new node", dir, e.Point)
+			return fmt.Errorf("the directory %s belongs on the disk at %s, which is not mounted: mount the disk, or remove its line from /etc/fstab to start as a new node", dir, e.Point)
 		}
 	}
 	return nil

@@ -28,7 +28,7 @@ func noAPI(c config.Admin, a netip.Addr) string {
 	case len(tcp) == 0:
 		return ""
 	case !slices.ContainsFunc(tcp, onAllAddresses):
-		return "the admin API listens on one address only: use tcp://:PORT in admin.listen"
+		return "the admin API listens on one address only, and not on the floating IP: use tcp://:PORT in admin.listen"
 	case c.TLS.ServerCA != "": // it issues a certificate for the address that the client has connected to
 		return ""
 	case c.TLS.Cert == "":

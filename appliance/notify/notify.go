@@ -93,7 +93,7 @@ func leaderless(name string, hasLeader bool) []problems.Problem {
 		return nil
 	}
 	return []problems.Problem{problems.New(problems.LeaderUnknown, name).OnNode(name).
-		WithDetails("unless the other managers have a leader, nothing can be changed, failed tasks are not replaced, and no other alerts are sent").
+		WithDetails("unless the other managers have a leader, the swarm cannot be changed, failed tasks are not replaced, and no other alerts are sent").
 		WithHint("on " + name + ": skep status")}
 }
 

@@ -71,7 +71,7 @@ func (a *Access) checkCaretaker(route string, caller admin.Principal) error {
 		return fmt.Errorf("this node has left its swarm, so only user %s has access until it joins a swarm", c.Name)
 	case route == "POST /swarm/init":
 		return errors.New("a new swarm would have no users, so nobody could reach this node. Give it credentials of its own first: " +
-			"pass the output of 'skep credentials SWARM --host ADDRESS' to 'skep node-file apply --patch', and while that waits, run 'skep --context SWARM node-file confirm'")
+			"pass the output of 'skep credentials SWARM --host ADDRESS' to 'skep node-file apply --patch', and while that command waits for confirmation, run 'skep --context SWARM node-file confirm'")
 	}
 	return nil
 }

@@ -73,7 +73,7 @@ func (c command) run(ctx context.Context, containers Containers, id string) erro
 		return fmt.Errorf("run %s: %w", c.what, err)
 	case end.ExitCode == nil || end.Running:
 		// Without an exit code, nothing says that a dump is complete.
-		return errors.Join(fmt.Errorf("the output of %s was closed before the command exited", c.what), containers.KillExec(exec))
+		return errors.Join(fmt.Errorf("the output of %s was closed before the command exited, so it may be incomplete and the command counts as failed", c.what), containers.KillExec(exec))
 	case *end.ExitCode != 0:
 		return &exitError{what: c.what, code: *end.ExitCode, output: strings.TrimSpace(string(output))}
 	}

@@ -21,7 +21,7 @@ const dumpFile = "dump"
 func (b *backups) saveDump(ctx context.Context, r *restic.Repository, home volumes.Held, req volumerpc.BackupRequest, opts restic.Options) (restic.Snapshot, error) {
 	id := taskOf(b.volumes.Visits(home.Name), home.Name)
 	if id == "" {
-		return restic.Snapshot{}, errkind.Errorf(errdefs.ErrFailedPrecondition, "no task runs with volume %s, so there is no container for its dump", home.Name)
+		return restic.Snapshot{}, errkind.Errorf(errdefs.ErrFailedPrecondition, "no task runs with volume %s, so there is no container in which to run its dump command", home.Name)
 	}
 	dumping, cancel := context.WithCancel(ctx)
 	defer cancel()

@@ -89,7 +89,7 @@ func (l *leases) awaitPromise(ctx context.Context, id string) error {
 	defer cancel()
 	for !l.dir.State(id).Begun {
 		if pace.Pause(limited, 50*time.Millisecond) != nil {
-			return fmt.Errorf("the leader or the standby does not respond to its lease requests on UDP port %d", gossip.Port)
+			return fmt.Errorf("the leader or the standby does not respond to this node's failover lease requests on UDP port %d", gossip.Port)
 		}
 	}
 	return nil

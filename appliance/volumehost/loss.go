@@ -111,7 +111,7 @@ func (h *history) rescue(ctx context.Context, id string) error {
 				return err
 			}
 		}
-		h.log.WarnContext(ctx, "a volume has become empty; its previous contents are kept", "volume", held.Name)
+		h.log.WarnContext(ctx, "a volume has become empty; its previous contents are kept on this node: see 'skep volume ls --all'", "volume", held.Name)
 	}
 	return writeLoss(held, loss{At: l.At})
 }

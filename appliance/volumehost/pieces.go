@@ -100,7 +100,7 @@ func (h *Host) prepareForPromotion(ctx context.Context, ref volumes.Ref, key str
 // that still depends on its copy. A key names the same data for ever, so a late request does no harm.
 func (h *history) Discard(ctx context.Context, key string) error {
 	if h.isPrepared(key) {
-		return errkind.Errorf(errdefs.ErrConflict, "that data is being promoted: if the promotion has failed, try again in a minute")
+		return errkind.Errorf(errdefs.ErrConflict, "cannot delete data that 'skep volume promote' is about to use: if the promotion has failed, try again in a minute")
 	}
 	for _, held := range h.histories() {
 		if e, pinned := pinnedState(held); pinned && e.key() == key {

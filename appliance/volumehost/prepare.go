@@ -19,7 +19,7 @@ import (
 // preparedFor is how long prepared data cannot be discarded. By then the record names it, and protects it.
 const preparedFor = time.Minute
 
-var errPieceGone = errkind.Errorf(errdefs.ErrNotFound, "this node no longer has that data; run 'skep volume ls --all'")
+var errPieceGone = errkind.Errorf(errdefs.ErrNotFound, "this node no longer has that data of the volume; run 'skep volume ls --all' to see which data exists")
 
 // Prepare implements [volumerpc.Node].
 func (h *history) Prepare(ctx context.Context, key string, clone volumerpc.Ref) (string, error) {

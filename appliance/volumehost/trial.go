@@ -64,7 +64,7 @@ type service struct {
 // start runs the service on scratch space, and waits until it is ready.
 func (t *trial) start(ctx context.Context, scratch tasks.Scratch) (s service, err error) {
 	if t.Service == nil {
-		return s, fmt.Errorf("no service mounts volume %s, so there is no image for its commands: deploy the service first", t.Name)
+		return s, fmt.Errorf("no service mounts volume %s, so there is no image in which to run the volume's commands: deploy the service first", t.Name)
 	}
 	if s.Trial, err = t.tasks.CreateTrial(ctx, t.Service, scratch); err != nil {
 		return s, fmt.Errorf("create the service's container: %w", err)

@@ -77,7 +77,7 @@ func (t *trial) verify(ctx context.Context) (volumerpc.Proof, error) {
 		obstacle = t.disk.roomUpTo(ctx, room.PulledImage).Check(t.room())
 	}
 	if hasCommands && t.Service == nil {
-		obstacle = fmt.Errorf("no service mounts volume %s, so there is no image for its commands", t.Name)
+		obstacle = fmt.Errorf("no service mounts volume %s, so there is no image in which to run the commands of its restore test", t.Name)
 	}
 	if obstacle != nil || !wantsRestore {
 		// Reading back needs neither room nor an image, so damage is found in any case. It is enough

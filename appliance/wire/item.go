@@ -81,7 +81,7 @@ func (i *NetworkItem) check() error {
 		}
 	}
 	if set != 1 {
-		return errors.New("item does not have exactly one part")
+		return errors.New("network update item does not have exactly one part: expected one network, service, endpoint, host or proxy setting")
 	}
 	switch {
 	case i.Network != nil:
@@ -162,7 +162,7 @@ func (h *Host) check(gone bool) error {
 // checkDeletion rejects a deletion that carries more than its key.
 func checkDeletion(item, key any) error {
 	if !reflect.DeepEqual(item, key) {
-		return errors.New("deletion has more than its key")
+		return errors.New("a deletion in a network update contains more than its key")
 	}
 	return nil
 }

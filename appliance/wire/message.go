@@ -291,7 +291,7 @@ func (i Item) Unpack() (object.Object, error) {
 		return nil, fmt.Errorf("decode %s %s: %w", i.Kind, i.Key, err)
 	}
 	if o.Key() != i.Key {
-		return nil, fmt.Errorf("decode %s %s: it is %s", i.Kind, i.Key, o.Key())
+		return nil, fmt.Errorf("decode %s %s: the data contains a different object, %s", i.Kind, i.Key, o.Key())
 	}
 	return o, nil
 }

@@ -68,7 +68,7 @@ func (r *AttachmentRequest) Check() error {
 	case len(r.Aliases) > maxAliases:
 		return bad("%d aliases, more than %d", len(r.Aliases), maxAliases)
 	case len(r.Wanted) > 2:
-		return bad("%d addresses, more than one for each family", len(r.Wanted))
+		return bad("%d addresses were requested, but the limit is one IPv4 and one IPv6 address", len(r.Wanted))
 	}
 	for _, name := range append([]string{r.Name}, r.Aliases...) {
 		if err := checkName(name); err != nil {
@@ -103,7 +103,7 @@ func checkName(name string) error {
 // Check rejects a request that is too large.
 func (r *AttachmentRelease) Check() error {
 	if len(r.IDs) > MaxAttachments {
-		return errkind.Errorf(errdefs.ErrInvalidArgument, "release of %d attachments, more than %d", len(r.IDs), MaxAttachments)
+		return errkind.Errorf(errdefs.ErrInvalidArgument, "cannot release %d network attachments in one request: the limit is %d", len(r.IDs), MaxAttachments)
 	}
 	return nil
 }

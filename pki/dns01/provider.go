@@ -53,7 +53,7 @@ func New(kind, zone, server, credentials string) (Provider, error) {
 		return newUpdater(zone, server, credentials)
 	}
 	if kind != Cloudflare && kind != Hetzner {
-		return nil, fmt.Errorf("provider: %.40q is not %s, %s, %s or %s", kind, RFC2136, Cloudflare, Hetzner, Command)
+		return nil, fmt.Errorf("provider: %.40q is not a supported DNS provider: expected %s, %s, %s or %s", kind, RFC2136, Cloudflare, Hetzner, Command)
 	}
 	token := strings.TrimSpace(credentials)
 	if token == "" || strings.ContainsFunc(token, func(c rune) bool { return c <= ' ' || c > '~' || c == '"' }) {

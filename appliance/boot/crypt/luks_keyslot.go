@@ -32,7 +32,7 @@ const (
 )
 
 // ErrWrongKey is the error for a key that opens no keyslot.
-var ErrWrongKey = errors.New("the key does not open the volume")
+var ErrWrongKey = errors.New("the key does not open the LUKS volume")
 
 // digest is a hash by which the volume's key is recognised.
 type digest struct {

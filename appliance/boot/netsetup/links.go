@@ -24,7 +24,7 @@ func createBond(s spec) error {
 
 func createVLAN(s spec) (parent netlink.Link, err error) {
 	if parent, err = netlink.LinkByName(s.VLAN.On); err != nil {
-		return nil, fmt.Errorf("VLAN %d is on %s: %w", s.VLAN.ID, s.VLAN.On, err)
+		return nil, fmt.Errorf("VLAN %d: find its parent interface %s: %w", s.VLAN.ID, s.VLAN.On, err)
 	}
 	attrs := netlink.NewLinkAttrs()
 	attrs.Name, attrs.ParentIndex = s.Name, parent.Attrs().Index

@@ -51,7 +51,7 @@ func parseNetworkData(text []byte, n *network) error {
 	for _, s := range data.Networks {
 		l := n.find(s.Link)
 		if l == nil {
-			return fmt.Errorf("a network is on the link %.50q, which is not listed", s.Link)
+			return fmt.Errorf("a network in OpenStack's network data refers to the link %.50q, which is not listed under 'links'", s.Link)
 		}
 		n.subnetV1(l, subnetV1{
 			Type: cmp.Or(types[s.Type], s.Type), Address: s.Address, Netmask: s.Netmask, Gateway: s.Gateway,

@@ -77,7 +77,7 @@ func (c *CA) join(ctx context.Context, source netip.Addr, req *wire.JoinRequest,
 		// A repeated request gets the same certificate, or nothing. A copied one does, too: the
 		// certificate is useless without the key.
 		if n.Status.State != swarm.NodeStateUnknown || n.Spec.Role != role || now.Sub(n.CreatedAt) > repeatable {
-			return nil, errkind.Errorf(errdefs.ErrAlreadyExists, "a node with this key is already part of the swarm: it is %s", n.ID)
+			return nil, errkind.Errorf(errdefs.ErrAlreadyExists, "a node with this key is already part of the swarm: its ID is %s", n.ID)
 		}
 		return c.answer(c.again(ctx, snap, n, r))
 	}

@@ -100,7 +100,7 @@ func (c *CA) replace(ctx context.Context, csr []byte, find func(*store.Snapshot,
 			return c.again(ctx, snap, n, r)
 		}
 		if other := byKey(snap, r.hash); other != nil && other.ID != n.ID {
-			return nil, errkind.Errorf(errdefs.ErrAlreadyExists, "the key belongs to another node")
+			return nil, errkind.Errorf(errdefs.ErrAlreadyExists, "cannot renew the certificate: the key belongs to another node")
 		}
 		n = n.Clone().(*object.Node)
 		n.CertRole = Role(n)

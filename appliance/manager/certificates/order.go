@@ -251,7 +251,7 @@ func (j *job) invalid(ctx context.Context, order acme.Order) error {
 	}
 	advice := "check that its DNS records point to the swarm, and that the CA can reach port 80"
 	if j.byDNS() {
-		advice = "check that the zone of its DNS provider is the one that the CA sees"
+		advice = "check that the domain's public NS records point to the DNS provider where Skep sets the challenge record"
 	} else if len(j.silent) > 0 {
 		advice = fmt.Sprintf("nothing responds on port 80 of %s: start that machine, or remove its DNS record", strings.Join(j.silent, ", "))
 	}

@@ -72,7 +72,7 @@ func (t *term) describe(s *session, d *wire.Describe) error {
 func (t *term) logTakenReplica(s *session, m *wire.Replica) {
 	snap := t.cfg.Store.Snapshot()
 	if n, ok := snap.Nodes.Get(s.node); ok && m != nil && n.Spec.Role == swarm.NodeRoleManager && taken(snap, s.node, m.RaftID) {
-		t.logRejected(s, fmt.Errorf("it claims to be the manager %s, which is another node", m.RaftID))
+		t.logRejected(s, fmt.Errorf("the node reports the Raft ID %s, which belongs to another node", m.RaftID))
 	}
 }
 

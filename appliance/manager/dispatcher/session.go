@@ -162,7 +162,7 @@ func (t *term) begin(s *session) error {
 	case m.Hello == nil:
 		err = errkind.Errorf(errdefs.ErrInvalidArgument, "session of node %s does not begin with a hello", s.node)
 	case m.Hello.Protocol != wire.Protocol:
-		err = errkind.Errorf(errdefs.ErrInvalidArgument, "node %s speaks protocol %d, this manager %d", s.node, m.Hello.Protocol, wire.Protocol)
+		err = errkind.Errorf(errdefs.ErrInvalidArgument, "node %s speaks protocol %d, but this manager speaks protocol %d", s.node, m.Hello.Protocol, wire.Protocol)
 	default:
 		t.logRejected(s, m.Prune())
 		s.replica, s.instance = m.Hello.Replica, m.Hello.Instance

@@ -203,7 +203,7 @@ func (l *loss) addresses() {
 		case !l.out.Quorum:
 			l.add("address", a.ID, api.Waits, "it cannot move without a quorum")
 		case status.Holder == "":
-			l.add("address", a.ID, api.Waits, "no other node can hold it")
+			l.add("address", a.ID, api.Waits, "no other node can hold this floating IP")
 		case len(status.Problems) > 0:
 			l.add("address", a.ID, api.Waits, "it moves to "+status.Holder+", but "+status.Problems[0])
 		default:

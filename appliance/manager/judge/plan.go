@@ -214,7 +214,7 @@ func (tr *trial) judge(t *object.Task, e *evidence, unvisited bool) {
 		// A task fails only if it was in doubt in an earlier pass: a fault that all tasks share reaches one first.
 		t.Explain(object.ReasonFailsRequests, result.String())
 	case hasNewError && t.Reason.InDoubt() && errorIsFinal:
-		t.Explain(object.ReasonFailsRequests, "it responds on its route with a server error or not at all, and the old task responded well. "+
+		t.Explain(object.ReasonFailsRequests, "it responds on its route with a server error or not at all, whereas the old task handled HTTP requests without errors. "+
 			"If that is expected, specify another path to check with the label skep.http.check, or set skep.http.judge=false")
 	case e.silent(), hasNewError && ready.Stored(t).Response == object.RespondsNot:
 		// It may be slow to start, or hang. Only the visitors who give up count against it.

@@ -57,7 +57,7 @@ type finding struct {
 func (f finding) fails() bool { return f.worse && f.proven >= fewestErrors }
 
 func (f finding) String() string {
-	return fmt.Sprintf("it answered %d of its last %d requests with a server error or not at all, and the old tasks at most %d of %d",
+	return fmt.Sprintf("it answered %d of its last %d requests with a server error or not at all, whereas the old tasks failed at most %d of %d",
 		f.own.errors, f.own.requests, f.old.errors, f.old.requests)
 }
 

@@ -95,12 +95,12 @@ func (g *Attachments) create(ctx context.Context, node string, r *wire.Attachmen
 		snap := g.store.Snapshot()
 		if old, ok := snap.StandaloneAttachments.Get(r.ID); ok {
 			if old.NodeID != node {
-				return errkind.Errorf(errdefs.ErrPermissionDenied, "attachment %s belongs to another node than %s", r.ID, node)
+				return errkind.Errorf(errdefs.ErrPermissionDenied, "network attachment %s does not belong to node %s", r.ID, node)
 			}
 			return nil
 		}
 		if count(snap, node) >= wire.MaxAttachments {
-			return errkind.Errorf(errdefs.ErrResourceExhausted, "node %s has %d containers on networks of the swarm", node, wire.MaxAttachments)
+			return errkind.Errorf(errdefs.ErrResourceExhausted, "node %s has %d containers on networks of the swarm, which is the limit", node, wire.MaxAttachments)
 		}
 		n, err := network(snap, r.Network)
 		if err != nil {

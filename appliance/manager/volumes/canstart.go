@@ -73,7 +73,7 @@ func (e *evidence) missingPath(group []*object.Volume, node string) string {
 			case there == volumerpc.PathMissing:
 				return noPath(rev, source)
 			case bothKnown && there != atHome: // docker run -v makes a directory in place of a missing file
-				return fmt.Sprintf("it has %s at %s, where service %s bind-mounts %s: replace that path on the node", there, source, rev.Service.Name, atHome)
+				return fmt.Sprintf("it has %s at %s, but service %s expects to bind-mount %s there: replace that path on the node", there, source, rev.Service.Name, atHome)
 			}
 		}
 	}

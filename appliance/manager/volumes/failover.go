@@ -180,7 +180,7 @@ func (t *failoverPlan) promote(s *store.Snapshot, pieces []rules.Piece, now time
 		i := slices.IndexFunc(promotions, func(p rules.Promotion) bool { return p.Volume.ID == v.ID })
 		hasCopy := i >= 0 && promotions[i].Taken != 0
 		if !hasCopy || promotions[i].Taken < t.oldest {
-			return nil, fmt.Errorf("%s has no copy of volume %s that is recent enough for max_loss", rules.NodeName(s, first.Lease.Standby), v.Name)
+			return nil, fmt.Errorf("%s has no copy of volume %s that is recent enough for max_loss, the volume's limit on lost writes", rules.NodeName(s, first.Lease.Standby), v.Name)
 		}
 		// A database might not recover from a log that is older than its data.
 		if promotions[i].Taken != promotions[0].Taken {

@@ -26,7 +26,7 @@ func (h *Role) announce(ctx context.Context) {
 	}
 	conn, err := h.cfg.Session.ListenUDP(ctx, 0)
 	if err != nil {
-		h.cfg.Logger.WarnContext(ctx, "could not announce this manager to missing nodes", "err", err)
+		h.cfg.Logger.WarnContext(ctx, "could not announce this manager's address to the nodes that are not connected", "err", err)
 		return
 	}
 	defer conn.Close()

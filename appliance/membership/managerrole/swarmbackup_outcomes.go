@@ -189,9 +189,9 @@ func (s *survey) node(n *object.Node) {
 	case n.Spec.Role == swarm.NodeRoleManager:
 		o.Detail = "join another manager in its place"
 	case s.rehearsal:
-		o.Detail = "it would reconnect if it still ran; otherwise join another in its place"
+		o.Detail = "it would reconnect if it still ran; otherwise join another worker in its place"
 	default:
-		o.Detail = "it reconnects if it still runs; otherwise join another in its place"
+		o.Detail = "it reconnects if it still runs; otherwise join another worker in its place"
 	}
 	if len(pairs) > 0 {
 		o.Detail += "; its labels are " + strings.Join(pairs, ", ")

@@ -110,5 +110,5 @@ func denied(n pki.Node, now Class) error {
 	if now == Removed {
 		return errkind.Errorf(wire.ErrRemoved, "Permission denied: node %s was removed from swarm", n.ID)
 	}
-	return errkind.Errorf(errdefs.ErrPermissionDenied, "node %s may not use this manager with its certificate", n.ID)
+	return errkind.Errorf(errdefs.ErrPermissionDenied, "the certificate of node %s does not allow it to use this manager", n.ID)
 }

@@ -51,9 +51,9 @@ func (i *Identity) check(h hello, n pki.Node) error {
 	case h.Cluster != i.Cluster:
 		return refuse("node %s belongs to swarm %.64s, but this manager belongs to swarm %s", n.ID, h.Cluster, i.Cluster)
 	case h.From != n.ID:
-		return refuse("node %.64s has the certificate of node %s", h.From, n.ID)
+		return refuse("the peer claims to be node %.64s, but has the certificate of node %s", h.From, n.ID)
 	case h.To != "" && h.To != i.NodeID:
-		return refuse("this is manager %s, not %.64s", i.NodeID, h.To)
+		return refuse("the connection reached manager %s, but was meant for manager %.64s", i.NodeID, h.To)
 	case h.Epoch < i.Epoch && n.Role == pki.Manager:
 		return errkind.Errorf(wire.ErrSuperseded, "the swarm was recovered with --force-new-cluster without node %s: run 'docker swarm leave --force' on it, then join it to the swarm again", h.From)
 	case h.Epoch > i.Epoch:

@@ -107,7 +107,7 @@ func asker(conn io.ReadWriter) Derive {
 
 func (q question) answer(password backupspec.Secret) answer {
 	if q.N > maxCost || q.R > 8 || q.P > 128 {
-		return answer{Error: fmt.Sprintf("a key file asks for N=%d, r=%d and p=%d, which is beyond the limits", q.N, q.R, q.P)}
+		return answer{Error: fmt.Sprintf("a key file of the backup repository has the scrypt parameters N=%d, r=%d and p=%d, which are beyond the limits that Skep supports", q.N, q.R, q.P)}
 	}
 	key, err := scrypt.Key([]byte(password), q.Salt, q.N, max(q.R, 1), max(q.P, 1), keySize)
 	if err != nil {
