@@ -109,7 +109,7 @@ func (tx *Tx) version() (uint, error) {
 		return commandVersion, nil
 	}
 	if has := tx.cluster().Level(); needs > has {
-		return 0, errkind.Errorf(errdefs.ErrFailedPrecondition, "the change needs format level %d, and the swarm has level %d", needs, has)
+		return 0, errkind.Errorf(errdefs.ErrFailedPrecondition, "the change needs format level %d, and the swarm has level %d (the format level is the version of the swarm's stored state)", needs, has)
 	}
 	return uint(needs), nil
 }

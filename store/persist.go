@@ -98,7 +98,7 @@ func (s *Snapshot) load(r *bufio.Reader) error {
 		return errNewer(h.V)
 	}
 	if object.Format(h.V) < object.BaseFormat {
-		return fmt.Errorf("it has format %d, which no released version wrote", h.V)
+		return fmt.Errorf("it has format %d, which no released version of Skep wrote", h.V)
 	}
 	s.Index = h.Index
 	left := slices.Clone(kinds)

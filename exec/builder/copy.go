@@ -166,7 +166,7 @@ func (s *stage) linkParents(root *rootfs.Root, dest, chown string, owner *rootfs
 		switch {
 		case !root.IsDir(dir):
 		case isLink(root, dir):
-			s.warn("--link follows the symbolic link %s, which BuildKit would replace", dir)
+			s.warn("--link follows the symbolic link %s, which BuildKit would replace with a directory", dir)
 		case isNumeric:
 			if err := root.Chown(dir, *owner); err != nil {
 				return err

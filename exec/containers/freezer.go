@@ -60,7 +60,7 @@ func awaitStarts(ctx context.Context, ix *index, volume string, visits []*volume
 	for _, v := range visits {
 		c := ix.get(v.Container)
 		if !v.Runs && v.Writes[volume] {
-			return nil, errkind.Errorf(errdefs.ErrConflict, "files of container %.12s are being copied", v.Container)
+			return nil, errkind.Errorf(errdefs.ErrConflict, "cannot take a snapshot of the volume while files of container %.12s are being copied", v.Container)
 		}
 		if !v.Runs || c == nil {
 			continue

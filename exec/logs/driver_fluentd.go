@@ -58,7 +58,7 @@ func (s *Sender) awaitAck(chunk string) error {
 		return fmt.Errorf("read acknowledgement: %w", err)
 	}
 	if answer["ack"] != chunk {
-		return errors.New("the receiver acknowledged a different event")
+		return errors.New("the fluentd server acknowledged a different event than the one that was sent")
 	}
 	return nil
 }

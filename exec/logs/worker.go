@@ -133,7 +133,7 @@ func (p *WorkerPool) Flush(ctx context.Context, w *Worker) {
 			break
 		}
 	}
-	p.Logger.WarnContext(ctx, "removed a container before all of its log was sent", "container", w.id[:12], "err", w.sender.Problem())
+	p.Logger.WarnContext(ctx, "removed a container before all of its log was sent to the log driver's destination", "container", w.id[:12], "err", w.sender.Problem())
 }
 
 // Start runs a worker, and reports false if the node is stopping. whenStopped returns a channel

@@ -33,7 +33,7 @@ func placeFiles(r *Root) error {
 	for i, f := range r.Files {
 		for _, dir := range shared {
 			if strings.HasPrefix(r.resolve(f.Target)+"/", r.resolve(dir)+"/") {
-				return fmt.Errorf("place file %s: it would appear on the node, because the mount at %s is shared", f.Target, dir)
+				return fmt.Errorf("place file %s: it would appear on the node, because the mount at %s is shared with the host (shared bind propagation)", f.Target, dir)
 			}
 		}
 		at, err := f.place(filepath.Join(r.FilesDir, strconv.Itoa(i)), &used)

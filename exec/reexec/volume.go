@@ -38,7 +38,7 @@ func (v *Volume) mount(mountNew func(*Volume) error) error {
 	for _, pid := range v.Users {
 		tree, err := v.copyFrom(pid)
 		if err != nil {
-			return fmt.Errorf("share it with process %d: %w", pid, err)
+			return fmt.Errorf("share the volume's existing mount in process %d: %w", pid, err)
 		}
 		if tree == nil {
 			continue

@@ -58,7 +58,7 @@ func checkLimits(r *container.Resources) error {
 	text := ""
 	switch {
 	case slices.Contains(throttles, nil) || slices.Contains(r.BlkioWeightDevice, nil) || slices.Contains(r.Ulimits, nil):
-		text = "a list of limits has an entry that is null"
+		text = "a list of ulimits or block I/O limits has an entry that is null"
 	case r.CPUShares < 0:
 		text = fmt.Sprintf("invalid CPU shares (%d): value must be a positive integer", r.CPUShares)
 	case r.CPUPeriod != 0 && (r.CPUPeriod < 1000 || r.CPUPeriod > 1_000_000):

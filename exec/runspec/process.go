@@ -81,7 +81,7 @@ func (in *Input) oomScore(warn func(string)) *int {
 		return nil
 	}
 	if score < 0 && !in.Machine.Raise {
-		warn(fmt.Sprintf("oom_score_adj %d is below what this node may set; it was left at 0", score))
+		warn(fmt.Sprintf("oom_score_adj %d is below what this node has the privilege to set; it was left at 0", score))
 		return nil
 	}
 	return &score

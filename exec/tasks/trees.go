@@ -32,7 +32,7 @@ func withTrees(all []containers.File, labels map[string]string) ([]containers.Fi
 		tree := containers.File{Target: path.Clean(target), Tree: true}
 		all, tree.Data = takeParts(all, target)
 		if tree.Data == nil {
-			return nil, fmt.Errorf("label %s names %s, but the service has no secret with those files; deploy it with 'skep stack deploy'", labelspec.Files, target)
+			return nil, fmt.Errorf("label %s lists files to mount at %s, but the service has no secret with those files; deploy it with 'skep stack deploy'", labelspec.Files, target)
 		}
 		if packed += len(tree.Data); packed > filetree.MaxPacked {
 			return nil, fmt.Errorf("a service's files are limited to %d MiB when they are packed", filetree.MaxPacked>>20)

@@ -31,7 +31,7 @@ import (
 const earlierDir = "earlier"
 
 // ErrNoState is the error for an earlier state that a copy does not have.
-var ErrNoState = errors.New("the copy no longer has that earlier state")
+var ErrNoState = errors.New("the volume's standby copy no longer has that earlier state")
 
 // Earlier is a state that a copy once had, and that [ReplicaDir.Restore] can bring back.
 type Earlier struct {

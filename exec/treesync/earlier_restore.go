@@ -53,7 +53,7 @@ func (d ReplicaDir) Restore(ctx context.Context, note []byte, to string, o Resto
 	}
 	found, err := Measure(ctx, to)
 	if want := r.state.Contents.Files; err == nil && found.Files != want {
-		return fmt.Errorf("%w: the earlier state had %d files, and %d were found: something has changed %s", ErrRecordDamaged, want, found.Files, d)
+		return fmt.Errorf("%w: the earlier state had %d files, and %d were found: something has changed the files in %s", ErrRecordDamaged, want, found.Files, d)
 	}
 	return err
 }
@@ -159,7 +159,7 @@ func (r *restorer) put(ctx context.Context, f *former) error {
 }
 
 func tooShort(path string) error {
-	return fmt.Errorf("%w: %.300q is too short to restore an earlier state from", ErrRecordDamaged, path)
+	return fmt.Errorf("%w: the file %.300q is too short to restore an earlier state from", ErrRecordDamaged, path)
 }
 
 // take hard-links a file that the restored state has whole into the new tree, and reports whether it did.

@@ -97,7 +97,7 @@ func (r *receiver) greet(o ReceiveOptions) error {
 	r.whole = len(note) > 0
 	writesLive := h.Live && !o.Dry
 	if r.whole && writesLive {
-		return errors.New("the copy is consistent, and a sync without a snapshot would make it inconsistent")
+		return errors.New("refused to sync the volume: the copy is consistent, and a sync without a snapshot would make it inconsistent")
 	}
 	last := ReplicaDir(r.dir).openManifest(h.Source)
 	last.close()

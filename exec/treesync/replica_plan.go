@@ -105,7 +105,7 @@ func (p *planner) run(ctx context.Context, next func() (*Record, error)) error {
 			return err
 		}
 		if !order.accept(listed.Entry) {
-			return fmt.Errorf("%w: %.300q is out of place in the list of files", ErrRecordDamaged, listed.Entry.Path)
+			return fmt.Errorf("%w: %.300q is out of order in the list of files to sync", ErrRecordDamaged, listed.Entry.Path)
 		}
 		err = p.add(listed)
 	}

@@ -97,7 +97,7 @@ func CheckRoom(dir string, need int64) error { return (&ReplicaRoom{Dir: dir}).C
 
 func checkNote(note []byte, live bool) error {
 	if live != (len(note) == 0) || len(note) > maxNote {
-		return fmt.Errorf("a sync from a snapshot needs a note of 1 to %d bytes, and a live sync must have none", maxNote)
+		return fmt.Errorf("invalid volume sync request: a sync from a snapshot needs a note of 1 to %d bytes, and a live sync must have none", maxNote)
 	}
 	return nil
 }

@@ -157,7 +157,7 @@ func (s *stash) keepBytes(node *fstree.Node, from, to int64) error {
 		}
 	}
 	if err != nil {
-		return fmt.Errorf("keep what the tasks have changed since the snapshot: %w", err)
+		return fmt.Errorf("save the snapshot's version of a file that tasks have changed since: %w", err)
 	}
 	f.bytes.Insert(from, to)
 	return nil
@@ -179,7 +179,7 @@ func (s *stash) copyBytes(from, to *fstree.Node, r fstree.Range) error {
 func (s *stash) open(listed *fstree.Entry) (e *fstree.Entry, present *fstree.Node, err error) {
 	inode := listed.Stamp.Inode
 	if _, wanted := s.unread[inode]; !wanted {
-		return nil, nil, fmt.Errorf("%.300q of the snapshot is read twice", listed.Path)
+		return nil, nil, fmt.Errorf("internal error: the file %.300q of the snapshot is read twice", listed.Path)
 	}
 	f := s.kept[inode]
 	switch {

@@ -104,7 +104,7 @@ func (s *Store) source(ref Ref, from Source, h Held) (metadata, error) {
 		}
 		return metadata{}, refuse("this node has no completely unpacked backup of volume %s", ref.Name)
 	default:
-		return metadata{}, errkind.Errorf(errdefs.ErrInvalidArgument, "unknown origin %q of volume %s", from.Origin, ref.Name)
+		return metadata{}, errkind.Errorf(errdefs.ErrInvalidArgument, "the request specifies an unknown source %q for the data of volume %s", from.Origin, ref.Name)
 	}
 	return metadata{}, s.missing(ref.Name)
 }

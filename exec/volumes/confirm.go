@@ -137,7 +137,7 @@ func (s *Store) Confirm(ref Ref, seen Seen) error {
 			return err
 		}
 		if h.Lineage != seen.Lineage {
-			return refuse("volume %s has changed on this node since the leader saw it", ref.Name)
+			return refuse("volume %s has changed on this node since the leader saw it, so the leader's request is out of date", ref.Name)
 		}
 		// The home's files may have been lost, and not deleted by a task. If it kept its lineage, its new data would
 		// count as newer than a copy with the lost files that turns up later, and would overwrite it.

@@ -77,7 +77,7 @@ func (d *disk) salvage(name string, err error) (*metadata, error) {
 			return nil, err
 		}
 	}
-	d.log.Warn("found a volume without its labels", "volume", name, "err", err)
+	d.log.Warn("found a volume without its labels: its metadata file is missing or damaged", "volume", name, "err", err)
 	st, err := os.Stat(filepath.Join(dir, dataDir))
 	if err != nil {
 		return nil, err

@@ -89,7 +89,7 @@ func (m *Mount) findAddress(ctx context.Context, find lookup) error {
 		defer cancel()
 		all, err := find(limited, "ip", m.Host)
 		if err != nil {
-			return fmt.Errorf("resolve the address of the volume's server: %w", err)
+			return fmt.Errorf("resolve the address of the volume's NFS or CIFS server: %w", err)
 		}
 		// IPv4 addresses are reachable more often.
 		addr = all[max(0, slices.IndexFunc(all, func(a netip.Addr) bool { return a.Unmap().Is4() }))]

@@ -43,7 +43,7 @@ func (cat *catalog) noteSeal(old metadata, seal Seal) error {
 func (s *Store) DemoteSealed(ref Ref, seal Seal) error {
 	return s.dispose(ref, Home, func(n metadata) error {
 		if n.Swarm.Seal != seal {
-			return refuse("volume %s was mounted for writing after its last sync", ref.Name)
+			return refuse("volume %s was mounted for writing after its last sync, so it may have changes that were not copied", ref.Name)
 		}
 		if err := s.vacate(n); err != nil {
 			return err

@@ -141,7 +141,7 @@ func parseFormat(point tracepoint, text string, device uint64) (*format, error) 
 	places := []*field{&f.inode, &f.numbers[0], &f.numbers[1]}
 	for i, name := range append([]string{"ino"}, point.numbers...) {
 		if *places[i] = fields[name]; places[i].size == 0 {
-			return nil, fmt.Errorf("tracepoint %s has no number %q", point.name, name)
+			return nil, fmt.Errorf("tracepoint %s has no numeric field %q", point.name, name)
 		}
 	}
 	// An event without a device may be of a file with the same number elsewhere, which only costs a comparison.

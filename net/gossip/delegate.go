@@ -52,7 +52,7 @@ func (d *delegate) NotifyAlive(n *memberlist.Node) error { return d.checkListed(
 func (d *delegate) NotifyMerge(all []*memberlist.Node) error {
 	for _, n := range all {
 		if n.Name == d.node && d.checkListed(n) != nil {
-			return fmt.Errorf("this node does not have the address %s", n.Address())
+			return fmt.Errorf("another node lists this node with a wrong address: this node does not have the address %s", n.Address())
 		}
 	}
 	return nil

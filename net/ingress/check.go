@@ -91,7 +91,7 @@ func (m *Mesh) Inspect(ctx context.Context) (faults []string, err error) {
 	_, ok, err := m.link.Device(m.uplinkPeer())
 	check(ok, "the routing mesh's router is not connected to the node's bridge")
 	ok, nodeErr := m.node.matches(m.filter)
-	check(ok, "the node's table of published ports was changed")
+	check(ok, "the node's nftables table of published ports was changed")
 	err = errors.Join(err, nodeErr, withFilter(m.router.path, func(c *nft.Conn) error {
 		ok, forwardingErr := m.router.forwarding.matches(c)
 		check(ok, "the routing mesh's forwarding table was changed")
@@ -117,7 +117,7 @@ func (m *Mesh) inspectContainers(ctx context.Context) (faults []string, err erro
 		ok, err := all[path].matches(ctx)
 		errs = append(errs, err)
 		if !ok && err == nil {
-			faults = append(faults, "a task's table for published ports was changed: "+path)
+			faults = append(faults, "a task's nftables table for published ports was changed: "+path)
 		}
 	}
 	return faults, errors.Join(errs...)

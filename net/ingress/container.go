@@ -31,7 +31,7 @@ type attachedContainer struct {
 // exist. Join is idempotent, and what it makes ends with the namespace.
 func (m *Mesh) Join(ctx context.Context, config Container) error {
 	if !config.Address.Addr().Is4() || !config.Subnet.Addr().Is4() {
-		return fmt.Errorf("join the routing mesh: %s in %s: not IPv4", config.Address, config.Subnet)
+		return fmt.Errorf("join the routing mesh: address %s in subnet %s: not IPv4", config.Address, config.Subnet)
 	}
 	inode, err := inodeOf(config.Namespace)
 	if err != nil {

@@ -134,7 +134,7 @@ func (c Config) check() error {
 	case c.Bridge == "":
 		return errors.New("the bridge is missing")
 	case !c.BridgeSubnet.Addr().Is4() || !c.BridgeSubnet.Contains(c.Sandbox) || !c.BridgeSubnet.Contains(c.BridgeGateway):
-		return fmt.Errorf("%s and %s: not in the bridge's subnet %s", c.Sandbox, c.BridgeGateway, c.BridgeSubnet)
+		return fmt.Errorf("routing mesh address %s and gateway %s: not in the bridge's subnet %s", c.Sandbox, c.BridgeGateway, c.BridgeSubnet)
 	}
 	return nil
 }

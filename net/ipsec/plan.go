@@ -83,7 +83,7 @@ func (s State) plan(reqid int) (plan, error) {
 	slices.SortFunc(p.states, state.compare)
 	for i := 1; i < len(p.states); i++ {
 		if p.states[i].compare(p.states[i-1]) == 0 {
-			errs = append(errs, fmt.Errorf("two keys to %s have the SPI %#x", p.states[i].dst, p.states[i].spi))
+			errs = append(errs, fmt.Errorf("two IPsec keys for traffic to %s have the same SPI %#x", p.states[i].dst, p.states[i].spi))
 		}
 	}
 	return p, errors.Join(errs...)
@@ -92,7 +92,7 @@ func (s State) plan(reqid int) (plan, error) {
 func (p *plan) add(s State, peer Peer, reqid int) error {
 	local, remote := s.Local.Unmap(), peer.Address.Unmap()
 	if !local.IsValid() || !remote.IsValid() || local.Is4() != remote.Is4() || local == remote {
-		return fmt.Errorf("peer %s: no address that %s can encrypt to", peer.Address, s.Local)
+		return fmt.Errorf("peer %s: cannot encrypt traffic from %s: IPsec needs two different addresses of the same IP version", peer.Address, s.Local)
 	}
 	host := func(a netip.Addr) netip.Prefix { return netip.PrefixFrom(a, a.BitLen()) }
 	if len(peer.In) > 0 {
@@ -107,7 +107,7 @@ func (p *plan) add(s State, peer Peer, reqid int) error {
 	}
 	for i, k := range keys {
 		if len(k.Material) != materialSize || k.SPI < 256 {
-			return fmt.Errorf("peer %s: a key of %d bytes with the SPI %#x: want %d bytes and one from 0x100", peer.Address, len(k.Material), k.SPI, materialSize)
+			return fmt.Errorf("peer %s: invalid IPsec key of %d bytes with the SPI %#x: expected %d bytes and an SPI of at least 0x100", peer.Address, len(k.Material), k.SPI, materialSize)
 		}
 		src, dst := remote, local
 		if i == len(peer.In) {

@@ -94,12 +94,12 @@ func TestPlan_Refuses(t *testing.T) {
 		state ipsec.State
 		want  string
 	}{
-		"another family":  {state(peer("2001:db8::2", 0x201)), "no address that 192.0.2.1 can encrypt to"},
-		"itself":          {state(peer("192.0.2.1", 0x201)), "no address"},
-		"no address":      {ipsec.State{Port: 4790, Peers: state(peer("192.0.2.2", 0x201)).Peers}, "no address"},
-		"a short key":     {short, "a key of 19 bytes"},
+		"another family":  {state(peer("2001:db8::2", 0x201)), "cannot encrypt traffic from 192.0.2.1"},
+		"itself":          {state(peer("192.0.2.1", 0x201)), "cannot encrypt traffic from 192.0.2.1"},
+		"no address":      {ipsec.State{Port: 4790, Peers: state(peer("192.0.2.2", 0x201)).Peers}, "cannot encrypt traffic from"},
+		"a short key":     {short, "IPsec key of 19 bytes"},
 		"a reserved SPI":  {state(peer("192.0.2.2", 0xff)), "the SPI 0xff"},
-		"one SPI, 2 keys": {state(peer("192.0.2.2", 0, 0x101), peer("192.0.2.3", 0, 0x101)), "two keys to 192.0.2.1 have the SPI 0x101"},
+		"one SPI, 2 keys": {state(peer("192.0.2.2", 0, 0x101), peer("192.0.2.3", 0, 0x101)), "two IPsec keys for traffic to 192.0.2.1 have the same SPI 0x101"},
 	} {
 		if _, err := tt.state.Text(); err == nil || !strings.Contains(err.Error(), tt.want) {
 			t.Errorf("%s: got %v, want %q", name, err, tt.want)

@@ -131,7 +131,7 @@ func (d Dir) Replace(volume, expected string, terms *Terms) error {
 		next = TermOf(terms.Key)
 	}
 	if present != expected && present != next {
-		return errors.New("the volume's lease has changed on this node since the leader saw it")
+		return errors.New("the volume's lease has changed on this node since the leader saw it, so the leader's request is out of date")
 	}
 	if present != next {
 		if err := d.remove(volume); err != nil {

@@ -44,7 +44,7 @@ func (c *Conn) Generation() (uint32, error) {
 			}
 		}
 	}
-	return 0, errors.New("read the ruleset's generation: the kernel's answer has none")
+	return 0, errors.New("read the nftables ruleset's generation number: it is missing from the kernel's response")
 }
 
 // nfgenmsg is the length of struct nfgenmsg, the header of netfilter messages.

@@ -119,7 +119,7 @@ func (o *Overlay) attach(ctx context.Context, s *segment, e endpoint) error {
 	}
 	ends := o.endpointsOf(s.id)
 	if slices.ContainsFunc(ends, func(other endpoint) bool { return other.Port == e.Port }) {
-		return fmt.Errorf("port %s belongs to another container", e.Port)
+		return fmt.Errorf("bridge port %s belongs to another container", e.Port)
 	}
 	if err := o.plug(s, ends, e); err != nil {
 		s.dirty = true

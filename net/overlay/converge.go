@@ -217,7 +217,7 @@ func (o *Overlay) applyPorts(s *segment, d difference) error {
 			err = s.link.SetPort(e.Port, e.MAC)
 		}
 		if err != nil {
-			err = fmt.Errorf("set up port %s of %s: %w", e.Port, e.ID, err)
+			err = fmt.Errorf("set up bridge port %s of endpoint %s: %w", e.Port, e.ID, err)
 		}
 		errs = append(errs, err)
 	}

@@ -102,7 +102,7 @@ func (x *exchange) question(out *UpstreamRequest, path string) http.Header {
 // the user's identity to h, the header for the backend. Otherwise it sends the answer to the client.
 func (x *exchange) follow(r *route, resp *UpstreamResponse, h http.Header) bool {
 	if resp.StatusCode >= http.StatusMultipleChoices {
-		x.log.Cause = "forward-auth: the service did not admit the request"
+		x.log.Cause = "forward-auth: the authentication service did not admit the request"
 		x.tried = resp.StatusCode >= http.StatusInternalServerError // a mere refusal is no failure of the route
 		x.discardBody()
 		if challenge := resp.Header["Proxy-Authenticate"]; challenge != nil {

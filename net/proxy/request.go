@@ -151,7 +151,7 @@ func (x *exchange) serveSite(s *site) {
 	case r == nil:
 		x.explain(http.StatusNotFound, "This site has no such path.")
 	case len(r.Allow) > 0 && !contains(r.Allow, x.log.Client):
-		x.refuse(RefusedAddress, http.StatusForbidden, "Your address may not use this site.")
+		x.refuse(RefusedAddress, http.StatusForbidden, "Your IP address is not allowed to use this site.")
 	case r.Maintenance != "" && !contains(r.MaintenanceAllow, x.log.Client):
 		x.tellMaintenance(r)
 	case !x.withinRate(r): // before the password, whose guessing it is to slow down

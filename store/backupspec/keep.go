@@ -30,7 +30,7 @@ func ParseKeep(text string) (Keep, error) {
 		n, err := strconv.ParseUint(strings.TrimSuffix(part, unit), 10, 16)
 		field := units[unit]
 		if err != nil || n == 0 || field == nil {
-			return Keep{}, fmt.Errorf("%q is not a count from 1 to 65535, alone or with h, d, w, m or y: write for example %s, or all", part, DefaultKeep)
+			return Keep{}, fmt.Errorf("%q is not a count from 1 to 65535, alone or with h, d, w, m or y (hourly to yearly backups to keep): write for example %s, or all", part, DefaultKeep)
 		}
 		if *field != 0 {
 			return Keep{}, fmt.Errorf("%q repeats an earlier unit", part)

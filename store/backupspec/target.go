@@ -152,7 +152,7 @@ func (t *Target) setS3Credentials(vars map[string]string) error {
 	}
 	t.CACert = vars[varCACert]
 	if t.CACert != "" && t.PlainHTTP {
-		return fmt.Errorf("%s does not apply to http: use https, or remove it", varCACert)
+		return fmt.Errorf("%s does not apply to http: use https, or remove that variable", varCACert)
 	}
 	if t.CACert != "" && !x509.NewCertPool().AppendCertsFromPEM([]byte(t.CACert)) {
 		return fmt.Errorf("%s is not a certificate: specify the contents of a PEM file, in single quotes", varCACert)

@@ -87,7 +87,7 @@ func (r *Route) check() error {
 	case r.Port == 0:
 		return fmt.Errorf("label %s is missing: set it to the port that the container listens on", r.Label("port"))
 	case r.Strip && r.Path == "/":
-		return fmt.Errorf("label %s: there is nothing to strip without %s", r.Label("strip"), r.Label("path"))
+		return fmt.Errorf("label %s: there is nothing to strip without %s, which sets the path prefix", r.Label("strip"), r.Label("path"))
 	case len(r.Redirects) > 0 && Wildcard(r.Hosts[0]):
 		return fmt.Errorf("label %s: redirects go to the route's first host, so that host can't be a wildcard", r.Label("redirect"))
 	}

@@ -153,11 +153,11 @@ func parseAuthURL(value string) (host, target string, err error) {
 func (r *Route) checkOptions() error {
 	switch {
 	case r.HSTS != "" && r.TLS == Off:
-		return fmt.Errorf("label %s: browsers ignore it without TLS, and %s is off", r.Label("hsts"), r.Label("tls"))
+		return fmt.Errorf("label %s: browsers ignore it (HSTS) without TLS, and %s is off", r.Label("hsts"), r.Label("tls"))
 	case r.HSTS != "" && hasHeader(r.ResponseHeaders, "Strict-Transport-Security"):
 		return fmt.Errorf("label %s: another label also sets Strict-Transport-Security", r.Label("hsts"))
 	case len(r.AuthHeaders) > 0 && r.AuthHost == "":
-		return fmt.Errorf("label %s: there is nothing to copy without %s", r.Label("forward-auth-headers"), r.Label("forward-auth"))
+		return fmt.Errorf("label %s: there is nothing to copy without %s: the headers come from the authentication service's response", r.Label("forward-auth-headers"), r.Label("forward-auth"))
 	}
 	return nil
 }

@@ -33,7 +33,7 @@ const (
 	beginPause = 50 * time.Millisecond
 )
 
-var errNoSuccessor = errors.New("no other voter has caught up")
+var errNoSuccessor = errors.New("no other voting manager has caught up with the Raft log")
 
 // Transfer transfers the leadership to the voter on a node, or to any voter that has
 // the whole log if nodeID is "".

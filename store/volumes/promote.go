@@ -63,7 +63,7 @@ func Promotions(s *store.Snapshot, v *object.Volume, pieces []Piece, want Choice
 		return nil, noDataError{noData(s, v, want)}
 	}
 	if best[0].Stays(s) && !needsData(s, v, pieces) {
-		return nil, refuse("volume %s already uses that data", v.Name)
+		return nil, refuse("volume %s already uses that data, so there is nothing to promote", v.Name)
 	}
 	// The home is known to be behind, and the newer copy is out of reach. To go on with the home loses those
 	// writes, so it is never proposed: the user has to name it.

@@ -65,7 +65,7 @@ func (st *Store) LoadState(ctx context.Context, r *Container) Status {
 		return s // it was never started, or the machine lost power when it had just been
 	}
 	aside, asideErr := durable.SetAside(filepath.Join(st.Dirs.Dir(r.ID), stateFile))
-	st.Logger.WarnContext(ctx, "lost the state of a container", "container", r.ID[:12], "err", err, "kept", aside, "kept_err", asideErr)
+	st.Logger.WarnContext(ctx, "lost the state of a container: its state file cannot be read", "container", r.ID[:12], "err", err, "kept", aside, "kept_err", asideErr)
 	return Status{Running: true, StartedAt: r.Created}
 }
 

@@ -134,7 +134,7 @@ func (t timed) Save(ctx context.Context, path string, data []byte) error {
 
 func (t timed) Load(ctx context.Context, path string, offset, length int64) ([]byte, error) {
 	if offset < 0 || length < 0 || length > MaxFile {
-		return nil, fmt.Errorf("read %s: a range of %d bytes at %d is beyond the limits", path, length, offset)
+		return nil, fmt.Errorf("read %s: a range of %d bytes at offset %d is negative or too large", path, length, offset)
 	}
 	if length == 0 {
 		return nil, nil

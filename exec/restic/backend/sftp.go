@@ -97,7 +97,7 @@ func oneOf(known []ssh.PublicKey) ssh.HostKeyCallback {
 				return nil
 			}
 		}
-		return fmt.Errorf("the server's key %s is not in SKEP_SSH_HOST_KEY", ssh.FingerprintSHA256(shown))
+		return fmt.Errorf("the server's key %s is not in SKEP_SSH_HOST_KEY, the backup target's list of trusted SSH host keys", ssh.FingerprintSHA256(shown))
 	}
 }
 

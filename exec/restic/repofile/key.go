@@ -111,7 +111,7 @@ func FromPassword(password string) Derive {
 // which is above restic's own.
 func (f keyFile) derive(password Derive) (*Key, error) {
 	if f.KDF != "scrypt" || f.R < 1 || f.R > 32 || f.N > (64<<20)/128/f.R || f.P < 1 || f.P > 128 {
-		return nil, fmt.Errorf("a key file asks for %.20q with N=%d, r=%d and p=%d, which is beyond the limits", f.KDF, f.N, f.R, f.P)
+		return nil, fmt.Errorf("a key file of the backup repository asks for the key derivation function %.20q with N=%d, r=%d and p=%d, which is beyond the limits that Skep supports", f.KDF, f.N, f.R, f.P)
 	}
 	material, err := password(f.Salt, f.N, f.R, f.P)
 	if err != nil {

@@ -161,7 +161,7 @@ func (r *TreeReader) Next() (*Node, error) {
 		for _, want := range []json.Token{json.Delim('{'), "nodes", json.Delim('[')} {
 			// Some versions of restic write an empty list as null.
 			if got, err := r.decoder.Token(); err != nil || got != want && got != nil {
-				return nil, Damaged("a tree has no list of nodes")
+				return nil, Damaged("a directory record (restic tree) has no list of entries")
 			}
 		}
 	}
