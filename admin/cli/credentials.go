@@ -75,7 +75,7 @@ The CAs are stored in skep/SWARM, below docker's configuration directory.`,
 	cmd.Flags().StringVar(&o.role, "role", "admin", `Role of the user ("admin", "operator", "viewer")`)
 	o.expiryFlag(cmd)
 	cmd.Flags().StringVarP(&o.output, "output", "o", "", "Write the context to a file for 'skep context import' instead of adding it on this computer")
-	cmd.Flags().BoolVar(&o.vsock, "vsock", false, "Also serve the API on vsock, which makes root on a node's hypervisor an admin")
+	cmd.Flags().BoolVar(&o.vsock, "vsock", false, "Also serve the API on vsock; this gives admin access to the root user of each node's hypervisor")
 	cmd.MarkFlagsMutuallyExclusive("output", "node-file")
 	return cmd
 }

@@ -20,8 +20,8 @@ func swarmLevelCommand(docker command.Cli) *cobra.Command {
 	var raise bool
 	cmd := &cobra.Command{
 		Use:   "level [OPTIONS]",
-		Short: "Show the format levels of the swarm and its nodes",
-		Long: "Show the format levels of the swarm and its nodes.\n\n" +
+		Short: "Show the format level (version) of the swarm's stored state, and the level that each node supports",
+		Long: "Show the format level (version) of the swarm's stored state, and the level that each node supports.\n\n" +
 			"The format level is the version of the swarm's stored state. A manager can be downgraded to an older version of Skep only if that version supports the swarm's level. " +
 			"The level is raised when a feature needs it, a week after all managers were updated, or with --raise.",
 		Args: dockercli.NoArgs,
@@ -42,7 +42,7 @@ func swarmLevelCommand(docker command.Cli) *cobra.Command {
 			return printLevels(docker.Out(), status)
 		},
 	}
-	cmd.Flags().BoolVar(&raise, "raise", false, "Raise the swarm's level now. This cannot be undone")
+	cmd.Flags().BoolVar(&raise, "raise", false, "Raise the swarm's format level now. This cannot be undone")
 	return cmd
 }
 

@@ -97,7 +97,7 @@ func (m *machineSettings) interfaces(text []byte, warnings io.Writer) ([]map[str
 			item[key] = values
 		}
 		if !slices.ContainsFunc(all, func(other map[string]any) bool { return other[key] != nil || other["dhcp"] == true }) {
-			_, _ = fmt.Fprintf(warnings, "WARNING: a static address turns DHCP off, so without --%s the machine may not %s.\n", key, consequence)
+			_, _ = fmt.Fprintf(warnings, "WARNING: a static address turns DHCP off, so without --%s the machine may be unable to %s.\n", key, consequence)
 		}
 	}
 	set("gateway", m.gateways, "reach other networks")

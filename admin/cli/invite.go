@@ -140,8 +140,8 @@ func mayBePublic(at string) bool {
 func addNodesCommand(docker command.Cli) *cobra.Command {
 	return &cobra.Command{
 		Use:   "add-nodes",
-		Short: "Make new nodes accept the users' contexts",
-		Long: `Make new nodes accept the users' contexts.
+		Short: "Make new nodes accept the certificates of existing users",
+		Long: `Make new nodes accept the certificates of existing users.
 
 Most nodes get the users from the swarm. This command updates the node files of
 those that do not: nodes with an encrypted data partition or admin.local_exec_only, and

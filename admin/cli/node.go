@@ -86,7 +86,7 @@ func helloCommand(c Config) *cobra.Command {
 	var listen string
 	cmd := &cobra.Command{
 		Use:         "hello [OPTIONS]",
-		Short:       "Serve a page that shows the client and the server of a request",
+		Short:       "Serve a test page that shows which client sent the request and which server answered it",
 		Args:        dockercli.NoArgs,
 		Annotations: map[string]string{apiclient.Local: ""},
 
@@ -95,7 +95,7 @@ func helloCommand(c Config) *cobra.Command {
 			return ended(cmd.Context(), hello.Run(cmd.Context(), hello.Config{Listen: listen, Out: c.Stdout}))
 		},
 	}
-	cmd.Flags().StringVar(&listen, "listen", ":80", "Address for both TCP and UDP")
+	cmd.Flags().StringVar(&listen, "listen", ":80", "Address to listen on, for both TCP and UDP")
 	return cmd
 }
 

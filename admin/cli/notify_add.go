@@ -29,7 +29,7 @@ func addCommand(docker command.Cli) *cobra.Command {
 	var headers []string
 	cmd := &cobra.Command{
 		Use:   "add [OPTIONS] URL",
-		Short: "Notify a URL when a problem lasts a minute and when it is resolved, or send it heartbeats",
+		Short: "Send alerts to a URL when a problem has lasted a minute and when it is resolved, or send heartbeats",
 		Args:  dockercli.RequiresMaxArgs(1),
 
 		DisableFlagsInUseLine: true,
@@ -53,10 +53,10 @@ func addCommand(docker command.Cli) *cobra.Command {
 			return err
 		},
 	}
-	cmd.Flags().StringVar(&req.Name, "name", "", "Name of the notifier (default: its format)")
-	cmd.Flags().StringVar(&req.Format, "format", "", "json, ntfy or slack (default: guessed from the host, or json)")
-	cmd.Flags().StringVar(&file, "template", "", "File with a Go template for the body, in place of a format")
-	cmd.Flags().StringArrayVar(&headers, "header", nil, "Header of the requests, as NAME=VALUE")
+	cmd.Flags().StringVar(&req.Name, "name", "", "Name of the notifier (default: the name of its format, such as slack)")
+	cmd.Flags().StringVar(&req.Format, "format", "", "Format of the alerts: json, ntfy or slack (default: guessed from the URL's host, or json)")
+	cmd.Flags().StringVar(&file, "template", "", "File with a Go template for the request body, instead of --format")
+	cmd.Flags().StringArrayVar(&headers, "header", nil, "HTTP header to send with each alert or heartbeat, as NAME=VALUE")
 	cmd.Flags().BoolFunc("heartbeat", "Instead of posting problems, ping a monitoring URL regularly while the swarm is healthy", func(value string) error {
 		heartbeat = value
 		return nil

@@ -75,7 +75,7 @@ nothing outside that node. The real swarm can keep running.`,
 	flags.BoolVar(&o.Rehearse, "rehearse", false, "Test the restore on a spare node: restore everything there, and change nothing elsewhere")
 	flags.BoolVar(&o.volumes, "volumes", false, "Also restore the volumes whose nodes are lost, and wait for the services")
 	flags.BoolVar(&o.imagesOnly, "images-only", false, "Only load the backup's images; works on any node")
-	flags.StringVar(&o.Secret, "secret", "", "Secret of the restored swarm to replace with the --from file (default: that of the target the backup was written to)")
+	flags.StringVar(&o.Secret, "secret", "", "Secret in the restored swarm to overwrite with the --from file (default: the secret of the backup target that the backup was written to)")
 	cmd.MarkFlagsMutuallyExclusive("dry-run", "rehearse", "images-only")
 	for _, name := range []string{"volumes", "secret"} {
 		cmd.MarkFlagsMutuallyExclusive("dry-run", "images-only", name)

@@ -28,8 +28,8 @@ func trustCheckCommand(docker command.Cli) *cobra.Command {
 	var node string
 	cmd := &cobra.Command{
 		Use:   "check [OPTIONS] IMAGE",
-		Short: "Show whether a node may run an image, by which rule, and why",
-		Long: "Show whether a node may run an image, by which rule, and why.\n\n" +
+		Short: "Show whether a node is allowed to run an image, by which rule, and why",
+		Long: "Show whether a node is allowed to run an image, by which rule, and why.\n\n" +
 			"The rules are set by images.trust in the node file. The image is not pulled. Exits with code 1 if the node refuses it.",
 		Args: dockercli.ExactArgs(1),
 
@@ -51,6 +51,6 @@ func trustCheckCommand(docker command.Cli) *cobra.Command {
 			return err
 		},
 	}
-	cmd.Flags().StringVar(&node, "node", "", "Ask this node of the swarm")
+	cmd.Flags().StringVar(&node, "node", "", "Check the rules of this node instead of the one that you are connected to")
 	return cmd
 }

@@ -183,7 +183,7 @@ func sendUnlockKey(ctx context.Context, c client.APIClient, swarmID, key string)
 		_, err = c.SwarmUnlock(ctx, client.SwarmUnlockOptions{Key: key})
 		return "unlocked", err
 	case mayBeOlder:
-		return "already unlocked (this release cannot check the key)", nil
+		return "already unlocked (its version of Skep cannot check the key)", nil
 	case reply.WasLocked:
 		return "unlocked", err
 	}

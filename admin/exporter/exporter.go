@@ -50,7 +50,7 @@ func Route(take func(context.Context) (Sample, error), rec *Recorder, logger *sl
 			logger.WarnContext(r.Context(), "could not read all metrics", "err", err)
 		}
 		var f families
-		f.gauge("skep_scrape_complete", "0 if the node could not read some of the values. Its log says which.", is(err == nil), nil)
+		f.gauge("skep_scrape_complete", "0 if the node could not collect some of its metrics. Its log says which.", is(err == nil), nil)
 		f.node(s)
 		f.host(s.Host)
 		f.containers(s.Containers)

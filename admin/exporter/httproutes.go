@@ -25,7 +25,7 @@ func (f *families) proxy(t api.HTTPTraffic) {
 		}
 	}
 	for _, r := range t.Routes {
-		f.add("skep_http_response_seconds", "The time until a task started to respond. The route of `skep.http.host` has no name.", dto.MetricType_HISTOGRAM,
+		f.add("skep_http_response_seconds", "The time until a task started to respond to a proxied request. The route name is empty for the route that the label `skep.http.host` defines.", dto.MetricType_HISTOGRAM,
 			&dto.Metric{Label: labels("service", r.Service, "route", r.Name), Histogram: histogramOf(r.Total)})
 	}
 	f.counter("skep_http_unlogged_total", "Requests that are missing from the access log, because Skep's main process was not running for too long.", float64(t.Unlogged), nil)

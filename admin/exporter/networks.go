@@ -38,7 +38,7 @@ func (f *families) networks(n Networks, health *object.NetworkHealth) {
 	if health != nil {
 		f.gauge("skep_mesh_port_conflicts", "Published ports that this node cannot serve or reserve.", float64(len(health.Conflicts)), nil)
 		f.gauge("skep_overlay_missing_networks", "Networks that this node needs and could not set up.", float64(len(health.Missing)), nil)
-		f.counter("skep_network_repairs_total", "Devices, rules and entries of swarm networks that something else had changed, and that the node restored.",
+		f.counter("skep_network_repairs_total", "Kernel settings of swarm networks (devices, rules and table entries) that the node restored after something else had changed them.",
 			float64(health.Repaired), nil)
 	}
 }

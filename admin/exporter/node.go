@@ -100,11 +100,11 @@ func (f *families) disk(d problems.Disk) {
 	if !d.Main {
 		l = labels("path", d.Path)
 	}
-	f.gauge("skep_disk_size_bytes", "The size of a file system that holds the node's data. The one with the data directory has no `path`.", float64(d.Size), l)
-	f.gauge("skep_disk_available_bytes", "Free space on a file system that holds the node's data. The one with the data directory has no `path`.",
+	f.gauge("skep_disk_size_bytes", "The size of a file system that holds the node's data. The file system of the data directory has no `path` label.", float64(d.Size), l)
+	f.gauge("skep_disk_available_bytes", "Free space on a file system that holds the node's data. The file system of the data directory has no `path` label.",
 		float64(d.Free), l)
-	f.gauge("skep_disk_inodes", "Inodes on a file system that holds the node's data. The one with the data directory has no `path`.", float64(d.Files), l)
-	f.gauge("skep_disk_available_inodes", "Free inodes on a file system that holds the node's data. The one with the data directory has no `path`.",
+	f.gauge("skep_disk_inodes", "Inodes on a file system that holds the node's data. The file system of the data directory has no `path` label.", float64(d.Files), l)
+	f.gauge("skep_disk_available_inodes", "Free inodes on a file system that holds the node's data. The file system of the data directory has no `path` label.",
 		float64(d.FreeFiles), l)
 }
 
@@ -113,6 +113,6 @@ func (f *families) certificate(name string, c *x509.Certificate) {
 		return
 	}
 	l := labels("certificate", name)
-	f.gauge("skep_certificate_start_timestamp_seconds", "When a `certificate` became valid: node and, on managers, root.", float64(c.NotBefore.Unix()), l)
-	f.gauge("skep_certificate_expiry_timestamp_seconds", "When a `certificate` expires: node and, on managers, root.", float64(c.NotAfter.Unix()), l)
+	f.gauge("skep_certificate_start_timestamp_seconds", "When a certificate became valid. `certificate` is `node` or, on managers, also `root`.", float64(c.NotBefore.Unix()), l)
+	f.gauge("skep_certificate_expiry_timestamp_seconds", "When a certificate expires. `certificate` is `node` or, on managers, also `root`.", float64(c.NotAfter.Unix()), l)
 }

@@ -29,7 +29,7 @@ func NewRecorder() *Recorder {
 	}
 	r := &Recorder{
 		registry: prometheus.NewRegistry(),
-		commits:  histogram("skep_raft_commit_duration_seconds", "The time until a change is committed and applied. Only the leader records it."),
+		commits:  histogram("skep_raft_commit_duration_seconds", "The time until a change to the swarm's state is committed and applied. Only the leader records it."),
 		plans:    histogram("skep_scheduler_plan_duration_seconds", "The time taken to choose nodes for a batch of tasks. Only the leader records it."),
 		failures: map[string]uint64{},
 	}

@@ -13,6 +13,6 @@ func (f *families) stateBackups(targets []backup.TargetStatus) {
 		}
 		f.gauge("skep_swarm_backup_failed", "Whether the last attempt to back up the swarm's state failed, or the target's secret is missing.",
 			is(b.Error != "" || b.Missing), l)
-		f.gauge("skep_swarm_backup_overdue", "Whether a backup is more than an hour late.", is(b.Overdue), l)
+		f.gauge("skep_swarm_backup_overdue", "Whether a backup of the swarm's state is more than an hour late.", is(b.Overdue), l)
 	}
 }

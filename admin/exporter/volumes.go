@@ -32,10 +32,10 @@ func (f *families) volume(v *api.Volume, now time.Time) {
 	}
 	f.gauge("skep_volume_backup_failed", "Whether the last attempt to back up the volume failed, or the target's secret is missing.",
 		is(b.Error != "" || b.Missing), l)
-	f.gauge("skep_volume_backup_overdue", "Whether a backup is more than an hour late.", is(b.Overdue), l)
-	f.gauge("skep_volume_backup_emptied", "Whether the last backup is empty, or much smaller than an earlier one.", is(b.Emptied), l)
-	f.gauge("skep_volume_backup_lacks_data", "Whether the last backup is probably missing the service's data.", is(b.Last.HasGap()), l)
-	f.gauge("skep_volume_backup_damaged", "Whether damage was found in the repository, and no backup has been intact since.", is(b.Damage != ""), l)
+	f.gauge("skep_volume_backup_overdue", "Whether a backup of the volume is more than an hour late.", is(b.Overdue), l)
+	f.gauge("skep_volume_backup_emptied", "Whether the volume's last backup is empty, or much smaller than an earlier one.", is(b.Emptied), l)
+	f.gauge("skep_volume_backup_lacks_data", "Whether the volume's last backup is probably missing the service's data.", is(b.Last.HasGap()), l)
+	f.gauge("skep_volume_backup_damaged", "Whether damage was found in the volume's backup repository, and no intact backup has been made since.", is(b.Damage != ""), l)
 	f.gauge("skep_volume_backup_gone", "Whether the backup target has lost backups, and nobody has confirmed the loss with `--accept-loss`.", is(b.Gone != nil), l)
 	if b.Proved != nil {
 		f.gauge("skep_volume_backup_proved_timestamp_seconds", "When a backup of the volume last passed a verification.", float64(b.Proved.Proved.Unix()), l)

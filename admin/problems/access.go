@@ -72,7 +72,7 @@ func OfAPICertificate(cert *x509.Certificate, now time.Time) []Problem {
 	if cert.Subject.CommonName == api.UsersAuthorityName {
 		return []Problem{p.WithDetails("as root on a manager, remove the secret skep-users-authority, and add each user again")}
 	}
-	return []Problem{p.WithDetails("if you have replaced its file, restart the node").
+	return []Problem{p.WithDetails("if you have replaced the certificate's file, restart the node").
 		WithHint("skep node-file edit  # replace it in admin.tls, or remove it if nobody needs it")}
 }
 

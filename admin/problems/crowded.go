@@ -5,7 +5,7 @@ func crowded(f Facts) (all []Problem) {
 	for _, s := range f.Services {
 		if node, is := f.Crowded[s.ID]; is && !f.Stale {
 			all = append(all, New(ReplicasOnOneNode, s.Spec.Name, node).
-				WithDetails("another node could run some of them; to see the risk: skep status --if-lost "+quoted(node)).
+				WithDetails("another node could run some of the replicas; to see the risk: skep status --if-lost "+quoted(node)).
 				WithHint("skep service rebalance "+quoted(s.Spec.Name)))
 		}
 	}

@@ -52,7 +52,7 @@ func splits(f Facts) (all []Problem) {
 		noun, _, _ := strings.Cut(labelspec.DescribeData(s.Data), " ") // "volume" or "directory"
 		all = append(all, New(DataSplit, s.Data, noun, strings.Join(places, "; ")).WithHint(strings.Join(pins, " && ")).WithDetails(
 			fmt.Sprintf("the command below moves the services to %s; all copies stay as they are, and none is merged", name(f.Nodes[home])),
-			fmt.Sprintf("if the nodes have the same files there, or each node should have its own, give the services the label %s=%s", labelspec.Anywhere, s.Data),
+			fmt.Sprintf("if the nodes have the same files there, or each node should have its own copy, give the services the label %s=%s", labelspec.Anywhere, s.Data),
 		))
 	}
 	return all

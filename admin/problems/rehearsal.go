@@ -11,7 +11,7 @@ func rehearsal(f Facts) []Problem {
 		return nil
 	}
 	return []Problem{New(Rehearsal, "").WithDetails(
-		"it makes no backups, sends no alerts, orders no certificates, holds no floating IP and runs no scheduled job",
+		"this test swarm makes no backups, sends no alerts, orders no certificates, holds no floating IP and runs no scheduled job",
 		"its containers cannot reach anything outside this node, and their bind mounts are read-only",
 		"to end the test, run 'swarm leave --force' with the same --context and -H as this command; the restored data stays on this node until you run 'skep reset'",
 	)}

@@ -50,7 +50,7 @@ func snapshots(f Facts) (all []Problem) {
 	// change that was not reported. Later snapshots have it, but backups from before the audit may lack it.
 	for _, volume := range f.Machine.MissedWrites {
 		all = append(all, New(VolumeWriteMissed, volume).
-			WithDetails("the node has compared the files since, so make a new backup", "the cause is a fault of the disk, the memory or the kernel").
+			WithDetails("the node has since compared the volume's files with their local mirror, so make a new backup", "the cause is a fault of the disk, the memory or the kernel").
 			WithHint("skep volume backup "+quoted(volume)))
 	}
 	return all

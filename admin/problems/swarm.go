@@ -236,7 +236,7 @@ func root(f Facts) []Problem {
 	end := f.CA.Root.NotAfter
 	if !pki.Current(f.CA.Root, f.Now) {
 		return []Problem{New(RootInvalid, "", day(f.CA.Root.NotBefore), day(end), day(f.Now)).
-			WithDetails("if the clock is wrong, set it; if it was wrong when the root was made, the swarm needs a new root").
+			WithDetails("if the clock is wrong, set it; if it was wrong when the root certificate was created, the swarm needs a new root certificate").
 			WithHint("skep swarm ca --rotate  # only if the clock is right")}
 	}
 	from := noticeFrom(f.CA.Root)

@@ -13,7 +13,7 @@ var machineGroups = []group{
 		{
 			Kind: LeaderUnknown, Severity: Critical, Subject: OfNode,
 			Sentence: "manager {} cannot find a Raft leader",
-			Meaning:  "The form of `no-leader` that a manager without a leader sends to notifiers.",
+			Meaning:  "A manager cannot find a leader. In the alerts that it sends, this kind replaces `no-leader`.",
 		},
 		{
 			Kind: QuorumAtRisk, Severity: Warning, Subject: OfSwarm,
@@ -53,12 +53,12 @@ var machineGroups = []group{
 		{
 			Kind: TooManyProblems, Severity: Warning, Subject: OfSwarm,
 			Sentence: "the swarm has more than %d problems: alerts for the rest are sent when some are resolved",
-			Meaning:  "There are more problems than a notifier keeps track of. This kind appears only in alerts.",
+			Meaning:  "The swarm has too many problems to send an alert for each one. This kind appears only in alerts.",
 		},
 		{
 			Kind: Test, Severity: Info, Subject: OfSwarm,
 			Sentence: "this is a test, and nothing is wrong",
-			Meaning:  "The message of `skep notify test`. This kind appears only in alerts.",
+			Meaning:  "The test alert that `skep notify test` sends. This kind appears only in alerts.",
 		},
 	}},
 	{title: "Nodes, as the managers see them", kinds: []Definition{
@@ -90,22 +90,22 @@ var machineGroups = []group{
 		{
 			Kind: NodeUnreported, Severity: Warning, Subject: OfNode,
 			Sentence: "its problems are unknown%s",
-			Meaning:  "A node does not report its problems.",
+			Meaning:  "A node has not sent the managers a recent report of its problems, so they are unknown.",
 		},
 		{
 			Kind: ReportsUnknown, Severity: Warning, Subject: OfSwarm,
 			Sentence: "the problems of the other nodes are unknown: %s",
-			Meaning:  "The leader did not return the reports of the other nodes.",
+			Meaning:  "The problems of the other nodes are unknown, because the leader did not return their reports.",
 		},
 		{
 			Kind: MoreNodes, Severity: Warning, Subject: OfSwarm,
 			Sentence: "%d more nodes have problems",
-			Meaning:  "More nodes have problems than are listed.",
+			Meaning:  "So many nodes have problems that `skep status` lists only some of them.",
 		},
 		{
 			Kind: MoreProblems, Severity: Warning, Subject: OfNode,
 			Sentence: "%d more problems",
-			Meaning:  "A node has more problems than fit in its report.",
+			Meaning:  "A node has more problems than fit in its report to the managers, so only some of them are listed.",
 		},
 		{
 			Kind: Unclassified, Severity: Warning, Subject: OfNode,
@@ -137,7 +137,7 @@ var machineGroups = []group{
 		{
 			Kind: NotJoined, Severity: Critical, Subject: OfNode,
 			Sentence: "this node is not active in its swarm: its state is %s",
-			Meaning:  "The node is still joining its swarm, or has failed to.",
+			Meaning:  "The node is still joining its swarm, or has failed to join it.",
 		},
 		{
 			Kind: MembershipError, Severity: Critical, Subject: OfNode,
@@ -177,7 +177,7 @@ var machineGroups = []group{
 		{
 			Kind: CertificateOverdue, Severity: Warning, Subject: OfNode,
 			Sentence: "no manager has renewed this node's certificate, which expires on %s",
-			Meaning:  "The node's certificate should have been renewed.",
+			Meaning:  "The node's certificate is overdue for renewal, and no manager has renewed it.",
 		},
 		{
 			Kind: DiskFailed, Severity: Critical, Subject: OfNode,
@@ -262,12 +262,12 @@ var machineGroups = []group{
 		{
 			Kind: ServiceDockerPath, Severity: Warning, Subject: OfService,
 			Sentence: "service {} mounts %s, which is Docker's path and contains none of this node's volumes or logs",
-			Meaning:  "A task [mounts a path in `/var/lib/docker`](tools.md#dockers-paths) that is empty, or left by a Docker that no longer runs.",
+			Meaning:  "A task [mounts a path in `/var/lib/docker`](tools.md#dockers-paths). The directory is empty, or has only old files from a Docker daemon that no longer runs.",
 		},
 		{
 			Kind: ContainerDockerPath, Severity: Warning, Subject: OfContainer,
 			Sentence: "container {} mounts %s, which is Docker's path and contains none of this node's volumes or logs",
-			Meaning:  "The same for a container that belongs to no service.",
+			Meaning:  "A container that belongs to no service [mounts a path in `/var/lib/docker`](tools.md#dockers-paths). The directory is empty, or has only old files from a Docker daemon that no longer runs.",
 		},
 		{
 			Kind: RaftSetAside, Severity: Info, Subject: OfFile,
@@ -317,12 +317,12 @@ var machineGroups = []group{
 		{
 			Kind: UsersRefused, Severity: Warning, Subject: OfNode,
 			Sentence: "the swarm's users cannot connect to this manager with their contexts",
-			Meaning:  "A manager does not accept the contexts of [`skep credentials add`](access.md#users-belong-to-the-swarm), or they do not accept its certificate.",
+			Meaning:  "Users who were added with [`skep credentials add`](access.md#users-belong-to-the-swarm) cannot connect to a manager: it rejects their certificates, or their clients reject its certificate.",
 		},
 		{
 			Kind: UserExpiring, Severity: Warning, Subject: OfUser,
 			Sentence: "the certificate of user {} (%s) %s",
-			Meaning:  "A certificate that is in use, or the last admin's, [expires soon](access.md#renew-a-certificate) or has just expired.",
+			Meaning:  "A user's certificate that is in use, or the last valid admin certificate, [expires soon](access.md#renew-a-certificate) or has just expired.",
 		},
 		{
 			Kind: APIExpiring, Severity: Warning, Subject: OfNode,
@@ -419,7 +419,7 @@ var machineGroups = []group{
 		{
 			Kind: AddressUnserved, Severity: Critical, Subject: OfAddress,
 			Sentence: "floating IP {}: %s",
-			Meaning:  "No node holds a floating IP, or something that it should serve does not respond.",
+			Meaning:  "A floating IP is not held by any node, or something that should be served at that address does not respond.",
 		},
 		{
 			Kind: AddressFault, Severity: Critical, Subject: OfAddress,

@@ -8,12 +8,12 @@ var serviceGroups = []group{
 		{
 			Kind: ServiceLacksTasks, Severity: Critical, Subject: OfService,
 			Sentence: "service {}: %s",
-			Meaning:  "Fewer tasks are running than desired, or they keep exiting.",
+			Meaning:  "A service has fewer running tasks than desired, or its tasks keep exiting.",
 		},
 		{
 			Kind: ServiceCrashes, Severity: Warning, Subject: OfService,
 			Sentence: "service {}: its tasks keep crashing",
-			Meaning:  "Its tasks [have crashed three times](#crashes-and-oom-kills) within a day, but not in a fast crash loop, which is reported as `service-lacks-tasks`.",
+			Meaning:  "A service's tasks [have crashed three times](#crashes-and-oom-kills) within a day, but not in a fast crash loop, which is reported as `service-lacks-tasks`.",
 		},
 		{
 			Kind: ServiceOOMKilled, Severity: Warning, Subject: OfService,
@@ -28,7 +28,7 @@ var serviceGroups = []group{
 		{
 			Kind: ReplicasOnOneNode, Severity: Warning, Subject: OfService,
 			Sentence: "service {}: all its replicas run on %s",
-			Meaning:  "For 15 minutes another node could have run some of them. The service stops [if that one node is lost](if-lost.md).",
+			Meaning:  "All replicas of a service run on one node, although another node has been able to run some of them for 15 minutes. The service stops [if that one node is lost](if-lost.md).",
 		},
 		{
 			Kind: UpdateHeld, Severity: Warning, Subject: OfService,
@@ -48,7 +48,7 @@ var serviceGroups = []group{
 		{
 			Kind: UpdatePaused, Severity: Warning, Subject: OfService,
 			Sentence: "service {}: its update is paused",
-			Meaning:  "An update or a rollback is paused.",
+			Meaning:  "A service's update or rollback is paused.",
 		},
 		{
 			Kind: TasksWait, Severity: Warning, Subject: OfService,
@@ -58,27 +58,27 @@ var serviceGroups = []group{
 		{
 			Kind: PreDeployFailed, Severity: Warning, Subject: OfService,
 			Sentence: "service {}: its pre-deploy command has failed",
-			Meaning:  "The pre-deploy command has failed.",
+			Meaning:  "A service's pre-deploy command, which runs before its new tasks start, has failed.",
 		},
 		{
 			Kind: PreDeployPending, Severity: Warning, Subject: OfService,
 			Sentence: "service {}: its pre-deploy command cannot start",
-			Meaning:  "The pre-deploy command cannot be scheduled on any node.",
+			Meaning:  "A service's pre-deploy command cannot be scheduled on any node.",
 		},
 		{
 			Kind: ImageUnconfirmed, Severity: Info, Subject: OfService,
-			Sentence: "service {}: it may run an older image than the registry's",
-			Meaning:  "The service was pinned to an image while its registry did not respond.",
+			Sentence: "service {}: it may be running an older image than the registry's",
+			Meaning:  "The registry did not respond when the service's image tag was resolved, so the service may be pinned to an outdated image.",
 		},
 		{
 			Kind: ImageFallback, Severity: Info, Subject: OfService,
-			Sentence: "service {}: a task may run an older image than the registry's",
+			Sentence: "service {}: a task may be running an older image than the registry's",
 			Meaning:  "A task runs a previously pulled image, because its tag could not be checked against the registry.",
 		},
 		{
 			Kind: ImageNotCopied, Severity: Warning, Subject: OfService,
 			Sentence: "service {}: its image cannot be copied to a node that could run it",
-			Meaning:  "The image of a service should be [on two nodes](image-tags.md#copies), and the copy keeps failing.",
+			Meaning:  "The image of a service should be [on two nodes](image-tags.md#copies), but copying it to a second node keeps failing.",
 		},
 		{
 			Kind: FormerVersion, Severity: Info, Subject: OfService,
@@ -93,7 +93,7 @@ var serviceGroups = []group{
 		{
 			Kind: JobSkipped, Severity: Warning, Subject: OfService,
 			Sentence: "job {}: %s",
-			Meaning:  "A scheduled run was skipped, missed or stopped.",
+			Meaning:  "A run of a scheduled job was skipped, missed or stopped.",
 		},
 		{
 			Kind: ContainerCrashes, Severity: Warning, Subject: OfContainer,
@@ -108,7 +108,7 @@ var serviceGroups = []group{
 		{
 			Kind: ContainerUnmoved, Severity: Critical, Subject: OfContainer,
 			Sentence: "pool container {} cannot be rescheduled on another node",
-			Meaning:  "A container in the pool cannot be rescheduled on another node.",
+			Meaning:  "A pool container (a standalone container that the swarm has placed on a node) cannot be rescheduled on another node.",
 		},
 	}},
 	{title: "Sites", kinds: []Definition{
@@ -125,12 +125,12 @@ var serviceGroups = []group{
 		{
 			Kind: ProxyOutdated, Severity: Critical, Subject: OfNode,
 			Sentence: "the HTTP proxy on {} is out of date",
-			Meaning:  "Routes or their tasks have changed while Skep's main process on a node is not running or not connected.",
+			Meaning:  "A node's HTTP proxy has missed changes to routes or their tasks, because Skep's main process on that node is not running or not connected.",
 		},
 		{
 			Kind: ProxyFault, Severity: Critical, Subject: OfNode,
 			Sentence: "%s",
-			Meaning:  "The proxy is not serving on a node.",
+			Meaning:  "The HTTP proxy is not serving requests on a node.",
 		},
 		{
 			Kind: ProxyRefuses, Severity: Critical, Subject: OfNode,
@@ -140,12 +140,12 @@ var serviceGroups = []group{
 		{
 			Kind: RedirectLoop, Severity: Warning, Subject: OfNode,
 			Sentence: "visitors get a redirect loop, because a CDN or load balancer forwards HTTPS requests as plain HTTP: %s",
-			Meaning:  "In the last minute the proxy has redirected visitors to HTTPS who already use it at a [CDN or load balancer](http-options.md#behind-a-balancer).",
+			Meaning:  "A [CDN or load balancer](http-options.md#behind-a-balancer) forwards HTTPS requests as plain HTTP. In the last minute the proxy has redirected such requests to HTTPS, which causes a loop.",
 		},
 		{
 			Kind: ProxyLimits, Severity: Warning, Subject: OfNode,
 			Sentence: "the proxy refuses some requests: %s",
-			Meaning:  "In the last minute one client, or the passwords of one route, have reached a limit of the proxy, or rate limits have refused ten requests.",
+			Meaning:  "In the last minute the HTTP proxy has reached its limit for one client or for the password checks of one route, or its rate limits have refused ten requests.",
 		},
 		{
 			Kind: ProxyTooOld, Severity: Warning, Subject: OfNode,
@@ -165,27 +165,27 @@ var serviceGroups = []group{
 		{
 			Kind: RouteUnserved, Severity: Critical, Subject: OfService,
 			Sentence: "a route of service {} is not served: %s",
-			Meaning:  "A route is invalid, or conflicts with another.",
+			Meaning:  "An HTTP route is invalid, or conflicts with another.",
 		},
 		{
 			Kind: SiteUncertified, Severity: Critical, Subject: OfHost,
 			Sentence: "{} has no certificate: %s",
-			Meaning:  "A host has no certificate.",
+			Meaning:  "The host name of an HTTP route has no TLS certificate.",
 		},
 		{
 			Kind: SiteExpired, Severity: Critical, Subject: OfHost,
 			Sentence: "the certificate of {} has expired: it was valid until %s",
-			Meaning:  "A host's certificate has expired.",
+			Meaning:  "The TLS certificate for an HTTP route's host name has expired.",
 		},
 		{
 			Kind: SiteExpiring, Severity: Warning, Subject: OfHost,
 			Sentence: "the certificate of {} expires soon: it is valid until %s",
-			Meaning:  "A host's certificate expires soon.",
+			Meaning:  "The TLS certificate for an HTTP route's host name expires soon.",
 		},
 		{
 			Kind: SiteUnrenewed, Severity: Warning, Subject: OfHost,
 			Sentence: "the certificate of {} could not be renewed: %s",
-			Meaning:  "A host's certificate could not be renewed.",
+			Meaning:  "The TLS certificate for an HTTP route's host name could not be renewed.",
 		},
 	}},
 }

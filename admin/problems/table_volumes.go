@@ -12,17 +12,17 @@ var volumeGroups = []group{
 		{
 			Kind: VolumeLeftBehind, Severity: Warning, Subject: OfService,
 			Sentence: "service {}: volume %s was left behind on %s; %s now runs on %s with another volume of that name",
-			Meaning:  "A task has moved away from its local volume.",
+			Meaning:  "A task has moved to another node, and the data of its local volume has stayed on the old node.",
 		},
 		{
 			Kind: DirectoryLeftBehind, Severity: Warning, Subject: OfService,
 			Sentence: "service {}: directory %s was left behind on %s; %s now runs on %s with another directory of that path",
-			Meaning:  "A task has moved away from the directory of a writable bind mount.",
+			Meaning:  "A task has moved to another node, and the directory of its writable bind mount has stayed on the old node.",
 		},
 		{
 			Kind: DataSplit, Severity: Warning, Subject: OfVolume,
 			Sentence: "%s {} is shared by services on different nodes, but each node has its own separate copy: %s",
-			Meaning:  "Services that share a local volume or a directory run on different nodes. The subject's name may be a path.",
+			Meaning:  "Services that share a local volume or a directory run on different nodes, so they do not see the same files. For a directory, the subject's name is its path.",
 		},
 		{
 			Kind: VolumeMissing, Severity: Warning, Subject: OfVolume,
@@ -64,7 +64,7 @@ var volumeGroups = []group{
 		{
 			Kind: VolumeUnusable, Severity: Critical, Subject: OfVolume,
 			Sentence: "volume {} cannot be used on %s: %s",
-			Meaning:  "The volume's home node cannot provide its data.",
+			Meaning:  "The volume's home node (the node that stores it) cannot provide its data.",
 		},
 		{
 			Kind: VolumeBehind, Severity: Critical, Subject: OfVolume,
@@ -74,7 +74,7 @@ var volumeGroups = []group{
 		{
 			Kind: VolumeEmptied, Severity: Critical, Subject: OfVolume,
 			Sentence: "volume {} has lost its files: %s",
-			Meaning:  "The volume is empty on its home node, but a copy still has them.",
+			Meaning:  "The volume is empty on its home node, but a copy still has its files.",
 		},
 		{
 			Kind: VolumeHasEarlier, Severity: Critical, Subject: OfVolume,
@@ -94,7 +94,7 @@ var volumeGroups = []group{
 		{
 			Kind: VolumeTwoWriters, Severity: Warning, Subject: OfVolume,
 			Sentence: "volume {} is now on %s, but its former task may still run on %s, which is not connected",
-			Meaning:  "After a promotion, the former home node may still run the task.",
+			Meaning:  "The volume was promoted on another node, but its former home node is not connected and may still be running the task.",
 		},
 		{
 			Kind: VolumeNotRestored, Severity: Critical, Subject: OfVolume,
@@ -109,22 +109,22 @@ var volumeGroups = []group{
 		{
 			Kind: VolumeMoveFailed, Severity: Warning, Subject: OfVolume,
 			Sentence: "the last move or restore of volume {} failed: %s",
-			Meaning:  "The last move or restore has failed.",
+			Meaning:  "The last attempt to move or restore the volume has failed.",
 		},
 		{
 			Kind: VolumeLacksCopies, Severity: Warning, Subject: OfVolume,
 			Sentence: "volume {} has %d of %d standby copies up to date",
-			Meaning:  "Standby copies are missing or out of date.",
+			Meaning:  "The volume's standby copies on other nodes are missing or out of date.",
 		},
 		{
 			Kind: VolumeFreezesLong, Severity: Warning, Subject: OfVolume,
 			Sentence: "copies and backups of volume {} freeze its tasks for a long time, and will fail if a freeze reaches %s: %s",
-			Meaning:  "The last two [freezes](backups.md#freeze-or-dump) each took over a third of `max_pause`.",
+			Meaning:  "The volume's tasks are [frozen](backups.md#freeze-or-dump) while it is copied or backed up. The last two freezes each took over a third of the time that `max_pause` allows.",
 		},
 		{
 			Kind: VolumeWriteMissed, Severity: Warning, Subject: OfVolume,
 			Sentence: "volume {} has changes that the kernel did not report, so its recent backups and earlier states may be damaged",
-			Meaning:  "A comparison has found a difference between a volume and its mirror. Later copies and backups are correct. The problem clears with that node's next backup of the volume, or after a week.",
+			Meaning:  "The volume's mirror (the local copy from which backups are made) has missed a change to the volume, so recent backups may be damaged. Later copies and backups are correct. The problem clears with that node's next backup of the volume, or after a week.",
 		},
 		{
 			Kind: VolumeCannotFailOver, Severity: Warning, Subject: OfVolume,
@@ -139,12 +139,12 @@ var volumeGroups = []group{
 		{
 			Kind: VolumeSetAside, Severity: Warning, Subject: OfVolume,
 			Sentence: "volume {} was set aside (kept as a local volume): it may contain data that is missing from volume %s",
-			Meaning:  "A node keeps data that may be missing from the volume.",
+			Meaning:  "A node keeps other data of a swarm volume as a local volume. It may contain writes that are missing from the swarm volume.",
 		},
 		{
 			Kind: VolumeReplaced, Severity: Info, Subject: OfVolume,
 			Sentence: "volume {} was set aside (kept as a local volume): it contains the data that volume %s had before a restore or promotion",
-			Meaning:  "A node keeps the data that a user's restore or promotion has replaced.",
+			Meaning:  "A restore or promotion has replaced the volume's data, and a node keeps the previous data as a local volume.",
 		},
 	}},
 	{title: "Backups of volumes", kinds: []Definition{
@@ -156,37 +156,37 @@ var volumeGroups = []group{
 		{
 			Kind: BackupNeedsSpace, Severity: Warning, Subject: OfVolume,
 			Sentence: "volume {} is getting too large for the local mirror (a second copy of its files) that its backups need: use the option 'dump', or free disk space",
-			Meaning:  "The files that keep changing [do not fit on the disk a second time](backups.md#disk-space-on-the-node), or will not once they have grown by a tenth.",
+			Meaning:  "A backup needs a local copy of the volume's frequently changing files. They [do not fit on the disk a second time](backups.md#disk-space-on-the-node), or will not once they have grown by a tenth.",
 		},
 		{
 			Kind: BackupFailed, Severity: Warning, Subject: OfVolume,
 			Sentence: "the backup of volume {} failed: %s",
-			Meaning:  "The last backup has failed.",
+			Meaning:  "The last backup of the volume has failed.",
 		},
 		{
 			Kind: BackupOverdue, Severity: Warning, Subject: OfVolume,
 			Sentence: "the backup of volume {} is overdue by %s",
-			Meaning:  "A backup is late.",
+			Meaning:  "A backup of the volume is overdue.",
 		},
 		{
 			Kind: BackupEmpty, Severity: Warning, Subject: OfVolume,
 			Sentence: "the last backup of volume {} is empty",
-			Meaning:  "The last backup is an empty dump, or is empty although an earlier one was not.",
+			Meaning:  "The volume's last backup is an empty dump, or is empty although an earlier one was not.",
 		},
 		{
 			Kind: BackupShrunk, Severity: Warning, Subject: OfVolume,
 			Sentence: "the last backup of volume {} is much smaller than an earlier one: it has %s in %d files",
-			Meaning:  "The last backup is [much smaller than an earlier one](backups.md#a-backup-that-shrinks).",
+			Meaning:  "The volume's last backup is [much smaller than an earlier one](backups.md#a-backup-that-shrinks).",
 		},
 		{
 			Kind: BackupLacksData, Severity: Warning, Subject: OfVolume,
 			Sentence: "the last backup of volume {} may be missing the service's data: %s",
-			Meaning:  "The last backup [is probably missing the service's data](backups.md#a-backup-without-the-data).",
+			Meaning:  "The volume's last backup [is probably missing the service's data](backups.md#a-backup-without-the-data).",
 		},
 		{
 			Kind: BackupDamaged, Severity: Warning, Subject: OfVolume,
 			Sentence: "backups of volume {} cannot be restored: %s",
-			Meaning:  "The repository is [damaged](backups.md#a-damaged-repository), and no backup has been intact since, or it could not be repaired.",
+			Meaning:  "The volume's backup repository is [damaged](backups.md#a-damaged-repository). Either no intact backup has been made since, or the repair has failed.",
 		},
 		{
 			Kind: BackupsGone, Severity: Warning, Subject: OfVolume,
@@ -208,7 +208,7 @@ var volumeGroups = []group{
 		{
 			Kind: SwarmTargetMissing, Severity: Warning, Subject: OfTarget,
 			Sentence: "the swarm is not backed up: the secret {}, which defines its backup target, is missing",
-			Meaning:  "The secret that defines the backup target is missing.",
+			Meaning:  "The secret that defines the target for backups of the swarm's state is missing.",
 		},
 		{
 			Kind: SwarmBackupFailed, Severity: Warning, Subject: OfTarget,

@@ -74,7 +74,7 @@ func unreliableBackups(f Facts, v *api.Volume) (all []Problem) {
 	}
 	if b.Emptied { // the last backup is empty, or much smaller than earlier ones
 		all = append(all, emptied(v).
-			WithDetails("check that the service still has its data, and that a dump command prints it",
+			WithDetails("check that the service still has its data, and that the volume's dump command, if it has one, prints that data",
 				"no older backup is removed meanwhile; if the backup is correct, run: skep volume backup --accept "+v.Name,
 				"until then, restoring a volume that is backed up together with this one also picks an older backup, unless this volume has the option shrink=allow").
 			WithHint("skep volume backups "+v.Name))

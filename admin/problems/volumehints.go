@@ -98,7 +98,7 @@ func offerNothing(f Facts, v *api.Volume, p *Problem) {
 		p.Hint = "skep node inspect --pretty " + quoted(v.Home)
 	}
 	if other := savedCompanion(f, v); other != "" {
-		p.Hint = fmt.Sprintf("skep volume promote %s  # brings its tasks back with that volume's data, and asks for confirmation before this volume starts empty", other)
+		p.Hint = fmt.Sprintf("skep volume promote %s  # restarts the tasks with the data of that other volume, which they also mount, and asks for confirmation before this volume starts empty", other)
 	}
 	had := ""
 	if v.Files > 0 { // a measurement without files may be from before the first write

@@ -31,7 +31,7 @@ func losses(f Facts) (all []Problem) {
 		id := loss.ID(f.Info.NodeID)
 		discard := fmt.Sprintf("skep volume discard %s %s", quoted(loss.Volume), id)
 		if i := slices.Index(named, loss.Volume); i >= 0 {
-			all[i] = all[i].WithDetails(fmt.Sprintf("the snapshot from before another loss is %s old; to delete it: %s", api.Age(f.Now, loss.Taken), discard))
+			all[i] = all[i].WithDetails(fmt.Sprintf("the snapshot from before an earlier loss of files is %s old; to delete it: %s", api.Age(f.Now, loss.Taken), discard))
 			continue
 		}
 		p := New(VolumeShrinks, loss.Volume, "since "+loss.Taken.UTC().Format(time.DateTime)+" UTC", "a snapshot of an earlier state on "+f.Machine.Name).
@@ -43,7 +43,7 @@ func losses(f Facts) (all []Problem) {
 		}
 		named = append(named, loss.Volume)
 		all = append(all, p.WithDetails("if the files were deleted on purpose: "+discard,
-			fmt.Sprintf("if that is usual for this volume, also: skep volume update %s -o shrink=allow", quoted(loss.Volume))))
+			fmt.Sprintf("if it is usual for this volume to lose most of its files, also: skep volume update %s -o shrink=allow", quoted(loss.Volume))))
 	}
 	return all
 }

@@ -72,7 +72,7 @@ func unusable(f Facts, v *api.Volume) *Problem {
 	case v.Doubt == object.DoubtBehind, v.Doubt == object.DoubtBackup:
 		p = New(VolumeBehind, v.Name, v.Home, v.Error).WithHint(wayBack(v))
 		p.Details = []string{
-			"nothing is overwritten meanwhile, and 'skep volume ls --all' shows all of its data",
+			"nothing is overwritten meanwhile, and 'skep volume ls --all' shows all copies of the volume",
 			fmt.Sprintf("to continue with the data on %s anyway: skep volume promote %s --node %s", v.Home, v.Name, quoted(v.Home)),
 		}
 	case v.Doubt == object.DoubtEmptied:
@@ -116,7 +116,7 @@ func wayBack(v *api.Volume) string {
 func onPurpose(v *api.Volume) []string {
 	return []string{
 		fmt.Sprintf("if the files were deleted on purpose: skep volume promote %s --node %s", v.Name, quoted(v.Home)),
-		fmt.Sprintf("if that is usual for this volume: skep volume update %s -o shrink=allow", v.Name),
+		fmt.Sprintf("if it is usual for this volume to lose its files: skep volume update %s -o shrink=allow", v.Name),
 	}
 }
 
