@@ -18,8 +18,8 @@ import (
 // they set up a volume's lease on its nodes (leases.go), and make standbys pull images (images.go) and check the
 // sources of bind mounts (canstart.go). They also carry out the failover itself (failover.go).
 //
-// Each pass computes again which background requests are needed. The loop keeps only the last result of each, to time
-// the retries and to explain why a volume cannot fail over.
+// Each pass (one iteration of the leader's loop) computes again which background requests are needed. The loop keeps
+// only the last result of each, to time the retries and to explain why a volume cannot fail over.
 
 // purpose is the kind of a background request. Its value appears in the log.
 type purpose string
@@ -80,8 +80,8 @@ func (res bgResult) next(req *bgRequest) time.Time {
 	return res.at.Add(min(bgRetry<<min(res.failures-1, 8), maxBgRetry))
 }
 
-// bgRequests returns the background requests that the records call for. It is called only if decide has changed
-// nothing.
+// bgRequests returns the background requests that the volumes' records in the store call for. It is called only if
+// [pass.decide] has changed no record, so the requests are based on committed state.
 func (fp *failoverPlanner) bgRequests() []bgRequest {
 	return slices.Concat(fp.failoverRequests(), fp.leaseRequests(), fp.pathRequests(), fp.imageRequests())
 }
@@ -178,7 +178,7 @@ func (ctl *controller) serveLeases(ctx context.Context, s *store.Snapshot) {
 	})
 }
 
-// leaseKey returns the key of the present term of a volume's lease, or nil.
+// leaseKey returns the key of a volume's lease, or nil. Each new lease, or "term", has a new key.
 func (ctl *controller) leaseKey(id string) []byte {
 	if v, ok := ctl.Store.Snapshot().Volumes.Get(id); ok && v.Lease != nil {
 		return v.Lease.Key

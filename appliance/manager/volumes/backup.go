@@ -16,7 +16,11 @@ import (
 )
 
 // This file decides when a volume is backed up, and how many backups a node runs at a time. backupjob.go makes the
-// backups, and verify.go checks that they can be restored.
+// backups, and verify.go checks that they can be restored. Both run as steps (requests from the leader) on the volume's
+// home, the node with its data. The target is the storage that receives the backups, and has one repository for each
+// volume. A backup set is the volumes that must be backed up at the same point in time.
+//
+// A user's request for a backup is open while Asked differs from Answered in the volume's [object.BackupStatus].
 
 const (
 	// backupRetry is the delay after a failed backup, and after damage was found.
@@ -149,6 +153,7 @@ func (bp *backupPlanner) backupDue(v *object.Volume) bool {
 	return bp.reached(o.Schedule.Next(time.Unix(0, max(b.Since, b.Tried))))
 }
 
+// backOff returns the delay after consecutive failed backups. failures is 0 if the swarm cannot store that count.
 func backOff(failures int) time.Duration {
 	if failures <= 0 {
 		return uncountedBackOff

@@ -54,7 +54,8 @@ func (j *job) backup(ctx context.Context) (effect, error) {
 		if errors.Is(a.err, volumerpc.ErrUnconfirmed) {
 			return nil, a.err // nothing was tried, and the backup is still due when the home is confirmed
 		}
-		// A repair, or newly found damage, changes which older backups are usable, so the target is listed again.
+		// Mend asks the node to repair the repository. A repair, or newly found damage, changes which older backups are
+		// usable, so the target is listed again.
 		if repaired := a.req.Mend && a.made != nil; repaired || isDamage(a.err) {
 			a.noteAfter, _ = j.checkTarget(ctx, a.req.Repository, object.BackupStatus{Last: a.made, Proved: a.v.Backup.Proved})
 		}
@@ -156,6 +157,7 @@ func (j *job) backupRequest(v *object.Volume) (volumerpc.BackupRequest, error) {
 		Node: rules.NodeName(j.snap, j.node), Timeout: o.Timeout, Silence: o.Silence, Accept: b.Accepted > b.Answered, Mend: b.Damage != "",
 	}
 	planner := backupPlanner{&evidence{snap: j.snap}, &clock{now: j.began}}
+	// A companion whose own backup is not due is included only to keep the set at one point in time.
 	req.Optional = v != j.v && !planner.backupDue(v)
 	hasStandbys := rules.NewUsage(j.snap).Protection(v).Copies > 1 || len(standbyNodes([]*object.Volume{v})) > 0
 	req.Uncopied = !hasStandbys && v.Move == nil
@@ -170,7 +172,8 @@ func (j *job) backupRequest(v *object.Volume) (volumerpc.BackupRequest, error) {
 	if b.Proved != nil {
 		req.Proved = b.Proved.ID
 	}
-	// An older node cannot tell good backups from bad ones, so it must not remove any while the difference matters.
+	// An older node cannot tell good backups from bad ones, so it must not remove any while the difference matters: the
+	// last backup is much smaller than before (Emptied), the repository is damaged, or a backup is verified (Proved).
 	someAreBetter := b.Emptied || b.Damage != "" || b.Proved != nil
 	if !rules.TriesBackups(j.snap, j.node) && someAreBetter {
 		req.Keep = backupspec.Keep{}

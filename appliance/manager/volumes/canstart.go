@@ -23,6 +23,9 @@ import (
 // comes from the scheduler's own filter. But only the node knows whether it has the sources of bind mounts and can pull
 // the images, so the loop keeps asking it (background.go). A response may be a minute old, so prepareNode asks again
 // before a task is stopped or writes are given up.
+//
+// A group is the volumes that tasks mount together, its home the node that has their data now, and a revision one
+// version of a service's spec.
 
 const (
 	// pathFoundTTL is how long a node's response is cached if it has the path, and pathMissingTTL if it does not.

@@ -14,6 +14,9 @@ import (
 
 // When a user drains a node, its tasks can leave only together with their volumes. This file starts those moves, and
 // retries them with a backoff. Until a volume can leave, its tasks keep running on the drained node.
+//
+// A volume's home is the node that has its data. The volumes that tasks mount together are a group, and move together.
+// The functions here only change drafts, working copies of the volumes' records, which [pass.decide] then stores.
 
 const (
 	// drainRetry is the delay after a failed move from a drained node. Each attempt may restart the tasks, so it doubles

@@ -17,6 +17,7 @@ import (
 // It contacts no node. What the leader knows about leases, images and the age of copies is already in the records.
 // missing has, by node ID, the sources of bind mounts that are known to be missing there.
 func Foresee(s *store.Snapshot, lost string, missing map[string][]string, now time.Time) (tx *store.Tx, held map[string]string) {
+	// A pass is one iteration of the leader's loop. Its drafts are copies of the volumes' records, and may be changed.
 	p := newPass(s, newDisks(), now)
 	p.results = map[bgKey]bgResult{}
 	for node, sources := range missing {
@@ -31,6 +32,7 @@ func Foresee(s *store.Snapshot, lost string, missing map[string][]string, now ti
 			continue
 		}
 		if !p.usage.Protection(v).Failover {
+			// Without automatic failover, a volume leaves its lost node only if it has no data (vacant.go).
 			p.mover.restartVacantElsewhere(v)
 			continue
 		}

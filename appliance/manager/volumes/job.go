@@ -21,6 +21,9 @@ import (
 
 // A job carries out one step (steps.go) in its own goroutine, by sending requests to nodes. It does not write to the
 // store. It returns an effect, which the loop applies if the record is still at the same epoch and in the same move.
+//
+// The record is the volume's [object.Volume] in the store. The home is the node with the volume's data, and the epoch
+// increases with each change of home. A sync is one transfer of the data from the home to another node.
 
 const (
 	// maxTransientFailures is how many times a step is tried while its node cannot be reached.

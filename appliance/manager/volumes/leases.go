@@ -20,7 +20,9 @@ import (
 // explains why this is safe. That package calls a renewal a promise, and what a node knows about the heartbeats a
 // [lease.Hearing].
 //
-// A term is one lease, identified by a random key. A term that has expired is never renewed.
+// A term is one lease, identified by a random key. A term that has expired is never renewed. In a Hearing, Heard is the
+// time of the last heartbeat by the home's clock, and Silence is how long ago it arrived. The leader learns the lease
+// state of the home and the standby from their inventories, the reports for which it polls them.
 //
 // A lease can stop healthy tasks, so a volume has one only while it could fail over. This file starts and ends the
 // terms in the volumes' records (updateLease), and makes the nodes follow the records (leaseRequests).
@@ -172,8 +174,9 @@ func (fp *failoverPlanner) needsNewTerm(v *object.Volume) bool {
 		return false
 	}
 	// The leader gets no heartbeats. A home that has just lost power is still marked as up, and must keep its lease for
-	// the failover. So the term ends only if the home has sent an inventory well after its last heartbeat, which proves
-	// that the node is alive.
+	// the failover. So the term ends only if the home has responded to a poll that was sent at least heartbeatTimeout
+	// after its last heartbeat, which proves that the node is alive. If the last poll is older, the home is polled
+	// again.
 	answerIsLater := fp.now.Sub(fp.disks.inventories[v.Home].asked) <= silence-heartbeatTimeout
 	fp.recheck[v.Home] = fp.recheck[v.Home] || !answerIsLater
 	return answerIsLater
@@ -194,7 +197,8 @@ func (fp *failoverPlanner) noteAge(v *object.Volume, maxLoss time.Duration) {
 	}
 }
 
-// oldestAllowed returns the snapshot time of the oldest copy that v may fail over to.
+// oldestAllowed returns the earliest point in time, by the home's clock, that a copy may show if v is to fail over to
+// it. That is maxLoss before the last moment at which the home is known to have stored writes.
 func (fp *failoverPlanner) oldestAllowed(v *object.Volume, maxLoss time.Duration) int64 {
 	if fp.mustBeLossless(v) {
 		// Unless the home has said when it stopped, no copy will do.

@@ -18,6 +18,14 @@ import (
 	rules "skep/store/volumes"
 )
 
+// This file is the leader's control loop for swarm volumes. Each iteration, a pass, compares the volumes' records in
+// the store with the nodes' inventories, the lists of their volume directories. It then either changes records, or
+// starts requests to nodes: polls for inventories (polling.go), steps that work on the data (work.go), and background
+// requests for failovers (background.go).
+//
+// A request can take hours, so each runs in its own goroutine. Its completion, a change in the store or a deadline
+// starts the next pass.
+
 // Config is what the loop needs.
 type Config struct {
 	Store  store.Proposer
@@ -41,7 +49,8 @@ type controller struct {
 	// running has the background requests in progress, and results the last outcome of those that are still needed.
 	running map[bgKey]bool
 	results map[bgKey]bgResult
-	// grantor listens only while granting is set.
+	// grantor renews the leases under which volumes with automatic failover run their tasks (leases.go). It listens
+	// only while granting is set.
 	grantor  *lease.Grantor
 	granting bool
 
@@ -183,6 +192,7 @@ func effectOn(s *store.Snapshot, old *object.Volume, e effect, now time.Time) *s
 	tx := store.Begin(s)
 	v := object.Copy(old)
 	e(v, now)
+	// Clear the fields that the swarm's format level cannot store, so that they do not count as a change.
 	object.Lower(v, s.Cluster().Level())
 	if sameRecord(old, v) {
 		return tx

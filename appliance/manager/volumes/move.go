@@ -9,8 +9,16 @@ import (
 	rules "skep/store/volumes"
 )
 
-// mover is the part of a pass that starts, advances and undoes moves of volumes to other nodes. The package comment
-// shows the phases of a move. A restore from a backup is stored as a move, too, with Move.Restore set.
+// A volume's data is on one node, its home. A move changes the home with little downtime: it copies the data to the
+// target node while the tasks run (phases copying and copied), stops the tasks (stopping), sends the last changes
+// (sent), and then switches the home in one transaction. Until that transaction, giving up leaves the volume on its old
+// home.
+//
+// This file only advances the phase in the volume's record, or abandons the move. steps.go derives the transfers,
+// called syncs, from the phase.
+
+// mover is the part of a pass, one iteration of the leader's loop, that starts, advances and undoes moves. A restore
+// from a backup is stored as a move, too, with Move.Restore set.
 type mover struct {
 	*evidence
 	*clock

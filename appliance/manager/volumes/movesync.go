@@ -9,11 +9,12 @@ import (
 	"skep/appliance/wire/volumerpc"
 )
 
-// syncForMove runs one sync of a move. A move must transfer the volume as it is, even if the tasks have deleted most of
-// its files.
+// syncForMove runs one sync of a move, that is, one transfer of a volume's data to the node that it moves to. A move
+// must transfer the volume as it is, even if the tasks have deleted most of its files.
 //
 // A target that runs an older version of Skep refuses such a sync, because it keeps no earlier states and would lose
-// those files for good. syncForMove then sets the target's copy aside, which preserves the files, and repeats the sync.
+// those files for good. syncForMove then sets the target's copy aside (renames it, and keeps it for the user), and
+// repeats the sync.
 func (j *job) syncForMove(ctx context.Context, round volumerpc.Round) (volumerpc.Result, error) {
 	sent, err := j.nodes.Copy(ctx, round, j.progress)
 	if err == nil || errdefs.IsUnavailable(err) {

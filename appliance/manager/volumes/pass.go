@@ -10,11 +10,13 @@ import (
 	rules "skep/store/volumes"
 )
 
-// pass is one iteration of the loop. It computes its decisions from one snapshot of the store and the cached
-// inventories, and does no I/O, so tests can run it without nodes.
+// pass is one iteration of the leader's loop for swarm volumes. It computes its decisions from the volumes' records in
+// one snapshot of the store, and from the cached inventories, the nodes' lists of their volume directories. It does no
+// I/O, so tests can run it without nodes.
 //
-// Its five parts share the evidence and the clock. [pass.decide] calls them in order to change the records, and
-// [pass.steps] derives the requests to the nodes.
+// Its five parts share the evidence and the clock. [pass.decide] calls them in order. Each edits the drafts, which are
+// copies of the records, and the drafts that end up different are stored. [pass.steps] derives the requests to the
+// nodes.
 type pass struct {
 	*evidence
 	*clock

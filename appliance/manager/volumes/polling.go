@@ -16,6 +16,9 @@ import (
 
 // Nodes do not report changes of their volume directories, so the leader polls them for their inventories. This file
 // decides how often: twice a second while a task waits for the result, and rarely if a node has no volumes.
+//
+// A node is "named" if a volume's record in the store refers to it, for example as its home (the node with its data) or
+// as a standby (a node with a copy). p.drafts are the working copies of those records.
 
 const (
 	// These are the polling intervals: for a node that a task waits for, for one that has a problem or is measuring a

@@ -10,9 +10,10 @@ import (
 	rules "skep/store/volumes"
 )
 
-// A clean shutdown of a home node should lose no writes. The node enters maintenance, which stops its tasks, and
-// reports in its inventory since when nothing has written to each volume. Each standby then gets a final sync. The node
-// delays its shutdown for the volumes that [rules.Shutdown.Pending] returns.
+// A clean shutdown of a volume's home, the node with its data, should lose no writes. The node enters maintenance,
+// which stops its tasks, and reports in its inventory (its response to the leader's polls) since when nothing has
+// written to each volume. Each standby, a node with a copy, then gets a final sync of the data. The node delays its
+// shutdown for the volumes that [rules.Shutdown.Pending] returns.
 
 // finalSyncPause replaces max_pause in a final sync, which has no task to freeze.
 const finalSyncPause = time.Hour

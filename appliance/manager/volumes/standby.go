@@ -13,6 +13,10 @@ import (
 // A volume with the option copies has standbys: nodes that keep a regularly synced copy, so that the volume survives
 // the loss of its home node. This file chooses those nodes, and replaces them when they become unsuitable. refresh.go
 // runs the syncs.
+//
+// Volumes that tasks mount together are a group, and get the same standbys. The choice is stored in each volume's list
+// Copies: an entry without an expiry time (Until) is a standby, and one with it is a spare copy that is deleted later.
+// Ahead marks a copy with writes that the volume has continued without. It must not be overwritten.
 
 const (
 	// standbyDownLimit is how long a standby may be down before another node gets a copy.

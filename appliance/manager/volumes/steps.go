@@ -12,22 +12,25 @@ import (
 // A step is a request that makes a node's disk agree with a volume's record, such as a sync or a deletion. This file
 // derives the steps from the records and the inventories. work.go decides which of them may start now, and job.go
 // carries them out.
+//
+// The record is the volume's desired state in the store, and an inventory is a node's list of its volume directories.
+// The home is the node whose directory the tasks use, and the epoch increases with each change of home.
 
 // action is what a step does. Its value appears in the log.
 type action string
 
 const (
-	activate   action = "activate"
-	confirm    action = "confirm"
-	dropMirror action = "delete the mirror"
-	precopy    action = "copy for a move"
-	finish     action = "finish a move"
-	unpack     action = "unpack a backup"
+	activate   action = "activate"          // make a directory the home in a new epoch
+	confirm    action = "confirm"           // let tasks start on a home whose data was checked
+	dropMirror action = "delete the mirror" // the mirror is the home's local snapshot
+	precopy    action = "copy for a move"   // while the tasks still run
+	finish     action = "finish a move"     // close the home, and send the last changes
+	unpack     action = "unpack a backup"   // for a restore
 	refresh    action = "copy to a standby"
 	backup     action = "back up"
 	verify     action = "verify a backup"
-	demote     action = "demote"
-	setAside   action = "set aside"
+	demote     action = "demote"    // turn a former home into a copy
+	setAside   action = "set aside" // rename a directory, and keep it for the user
 	drop       action = "delete"
 )
 

@@ -92,8 +92,8 @@ func (mv *mover) noteVacancy(v *object.Volume) {
 	}
 }
 
-// restartVacantElsewhere starts the volumes of v's group, those that its tasks mount together, empty on another node. It does so
-// only if all were vacant when their home went down, and not while that node is restarting.
+// restartVacantElsewhere starts the volumes of v's group, those that its tasks mount together, empty on another node.
+// It does so only if all were vacant when their home went down, and not while that node is restarting.
 func (mv *mover) restartVacantElsewhere(v *object.Volume) {
 	if v.Vacant == 0 || !mv.gone(v.Home) {
 		return

@@ -14,8 +14,10 @@ import (
 	rules "skep/store/volumes"
 )
 
-// This file schedules the steps that a pass has derived (steps.go). It keeps conflicting steps from running at the same
-// time, limits the load on each node, and retries failed steps with a backoff.
+// A step is a request to a node about a volume's data, such as a sync (a transfer to another node), a backup or a
+// deletion. Each pass of the leader's loop derives the steps that are needed (steps.go), and this file runs them as
+// jobs, one goroutine each. It keeps conflicting steps from running at the same time, limits the load on each node, and
+// retries failed steps with a backoff.
 
 const (
 	// perNode is how many long steps of one action a node does at a time. Steps that tasks wait
@@ -86,6 +88,8 @@ func (ctl *controller) admits(p *pass, s step) bool {
 		return ctl.admitsBackup(p, s)
 	}
 	first := p.isFirstCopy(s)
+	// A node has perNode slots for each action. First copies may take hours, so they and the syncs of complete copies
+	// do not count against each other.
 	holdsSlot := func(j *job) bool { return j.first == first && !p.reached(j.began.Add(syncSlotTime)) }
 	// Moves and restores keep their slot until they finish. A move to a node with a complete copy is the exception,
 	// because that standby gets no other syncs while the move waits.
