@@ -13,8 +13,9 @@ import (
 	"skep/store/rollout"
 )
 
-// This file derives the status of one service in a release from the service's spec, its update status and its tasks.
-// It looks at a single moment. The timers that turn these statuses into the outcome of the release are in verdict.go.
+// A release, the stored plan of a deploy, has one step for each service. This file derives the status of one such
+// service from its spec, its update status and its tasks. It looks at a single moment. The timers that turn these
+// statuses into the outcome of the release are in verdict.go.
 
 // crashLimit is the number of tasks that must crash during a release before their service counts as failing.
 const crashLimit = 3
@@ -89,6 +90,7 @@ func (s State) statusOf(r *object.Release, step *object.ReleaseStep) serviceStat
 		return serviceStatus{condition: replaced, state: "was removed"}
 	}
 	since := r.Since
+	// A bystander is a service whose health does not decide the outcome, usually because it is unchanged.
 	if step.Bystander {
 		since = 0 // it only gets a warning, for which its earlier crashes count too
 	}

@@ -13,6 +13,10 @@ import (
 
 // The swarm keeps the last releases of each stack, so that a user can roll back. This file chooses the target of a
 // rollback, and decides which releases expire. Every history has its oldest release first.
+//
+// A release is one deploy or rollback, and a good one has succeeded. The Origin of a rollback is the number of the
+// release that first had its specs. A recorded release describes a change that was made through Docker's API
+// (recorded.go).
 
 // Kept is how many releases of a stack the swarm keeps.
 const Kept = 10

@@ -86,7 +86,8 @@ func mayDisrupt(r *object.Release, live *swarm.Service) bool {
 	return isMigration || slices.ContainsFunc(r.Steps, isChanged)
 }
 
-// migrationWaitStatus returns the status of a service whose step waits for a migration. For a job, the wait has no time limit.
+// migrationWaitStatus returns the status of a service whose step waits for a migration. For a job, the wait has no time
+// limit.
 func migrationWaitStatus(r *object.Release, migration string) serviceStatus {
 	remedy := "deploy again with --stop-jobs"
 	if r.IsRollback() {

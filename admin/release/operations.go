@@ -148,7 +148,8 @@ func (s State) restored(r *object.Release, service string) swarm.ServiceSpec {
 	return s.withAppliedVersions(r, deployed.appliedTo(*specIn(r, service)))
 }
 
-// withOperations is [State.withUserChanges], with a note if the service keeps another number of replicas than the release had.
+// withOperations is [State.withUserChanges], with a note if the service keeps another number of replicas than the
+// release had.
 func (p *planner) withOperations(earlier swarm.ServiceSpec) swarm.ServiceSpec {
 	spec := p.now.withUserChanges(p.last, earlier)
 	before, after := operationsOf(&earlier).mode.Replicated, operationsOf(&spec).mode.Replicated

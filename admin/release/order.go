@@ -13,6 +13,9 @@ import (
 // The steps of a release cannot all be sent at once: an application must not be updated before its migration has run.
 // This file decides, from one snapshot of the stack, which steps can be sent now (are "due"), and which service each
 // other step waits for. The steps are sorted with dependencies first, so a single pass is enough.
+//
+// A release is the stored plan of a deploy, and a step is its request for one service. A release with AtOnce, such as a
+// rollback, keeps the order, but does not wait for dependencies to run.
 
 // evaluate returns the status of each service of a release, by name, and the steps to send now, in order.
 func (s State) evaluate(r *object.Release, now time.Time) (statuses map[string]serviceStatus, due []*object.ReleaseStep) {

@@ -13,11 +13,14 @@ import (
 	"skep/store/object"
 )
 
-// withCurrentData adjusts the spec of an earlier release for a rollback. A rollback restores specs and never data, so
-// the mounts of the earlier spec may point to data that is out of date.
+// A rollback restores the specs of an earlier release (a stored deploy), and never data. The mounts in those specs may
+// therefore point to data that is out of date, or have fewer backups than the data has now. This file adjusts them, and
+// tells the user which files the rollback cannot restore.
+
+// withCurrentData adjusts the mounts of an earlier spec for a rollback. "Live" is the service as it runs now.
 //
-// That happens if a later deploy has copied a bind-mounted directory into a volume. The service then keeps the volume.
-// For any other writable mount that the rollback replaces or drops, the user gets a warning.
+// If a later deploy has copied a bind-mounted directory into a volume, the service keeps the volume. For any other
+// writable mount that the rollback replaces or drops, the user gets a warning.
 func (p *planner) withCurrentData(spec swarm.ServiceSpec) swarm.ServiceSpec {
 	live := p.now.Service(spec.Name)
 	runsContainers := live != nil && live.Spec.TaskTemplate.ContainerSpec != nil
@@ -54,8 +57,9 @@ func (p *planner) withCurrentData(spec swarm.ServiceSpec) swarm.ServiceSpec {
 	return spec
 }
 
-// noteUnrestorableFiles adds an entry to the release's Withheld list for mounted files that a rollback cannot restore,
-// because the earlier spec refers to no stored version of them. A directory that no deploy has changed since, such as
+// noteUnrestorableFiles adds an entry to Withheld, the release's list of changes that it does not deploy, for mounted
+// files that a rollback cannot restore. Each deploy uploads a project directory as a version (plan_folders.go), and the
+// files cannot be restored if the earlier spec refers to none. A directory that no deploy has changed since, such as
 // that of a database, gets no entry.
 func (p *planner) noteUnrestorableFiles(earlier, live *swarm.ServiceSpec) {
 	if object.IsJob(live.Mode) {

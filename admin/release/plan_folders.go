@@ -142,7 +142,9 @@ func (s State) withAppliedVersions(r *object.Release, spec swarm.ServiceSpec) sw
 		for _, earlier := range slices.Backward(s.upTo(r)) {
 			ran := specIn(earlier, spec.Name)
 			hasRun := ran != nil && (earlier == r || earlier.Outcome == object.Succeeded)
-			if !hasRun || earlier.Step(spec.Name).Bystander { // Unarrived does not cover the folders of bystanders
+			// Unarrived lists the volumes to which a release could not apply its version. It does not cover bystanders,
+			// the services that do not count for the release's outcome, so those releases say nothing.
+			if !hasRun || earlier.Step(spec.Name).Bystander {
 				continue
 			}
 			if slices.Contains(earlier.Unarrived, volume) {

@@ -19,6 +19,9 @@ import (
 //
 // Some changes are not recorded, because the stack had no history yet or the manager ran an older version. They are
 // added to the history just before the next release, as a snapshot of the running services ([AsFound]).
+//
+// A release is an entry in a stack's history of deploys. A service's "code" is its spec apart from its [operations]:
+// replicas, maintenance pages and secret versions.
 
 // sourceOf returns the newest release, up to last, that has given a service its present code, or nil.
 func (s State) sourceOf(last *object.Release, live *swarm.Service) *object.Release {

@@ -43,8 +43,9 @@ func (s State) needsRemoval(step *object.ReleaseStep, other string) bool {
 	return slices.ContainsFunc(conflictingResources(step.Spec, removed), func(resource string) bool { return !slices.Contains(sharedAlready, resource) })
 }
 
-// conflictingResources returns the resources that spec asks for and holder has, and that two services may be unable to have at
-// once: ports, addresses, HTTP routes, writable data and reserved capacity. The names serve only for comparison.
+// conflictingResources returns the resources that spec asks for and holder has, and that two services may be unable to
+// have at once: ports, addresses, HTTP routes, writable data and reserved capacity. The names serve only for
+// comparison.
 func conflictingResources(spec *swarm.ServiceSpec, holder *swarm.Service) (names []string) {
 	held := exclusiveResources(&holder.Spec, holder.Endpoint.Ports)
 	names = slices.DeleteFunc(exclusiveResources(spec, nil), func(resource string) bool { return !slices.Contains(held, resource) })

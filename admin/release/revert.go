@@ -11,6 +11,9 @@ import (
 // A rollback must not make things worse. The old version of a service may be unable to start, for example a database
 // whose files the newer version has converted. This file reverts the rollback for such a service: the service returns
 // to the spec that it ran before the rollback.
+//
+// A rollback is a release, with one step (request) for each service. Reverting rewrites the steps of that same release,
+// and the [Runner] then sends them like any others.
 
 // revertFailedSteps replaces the step of each service that fails in a rollback with one that restores the spec from
 // before the rollback. It reports whether it replaced any. The release then continues until those services run, and

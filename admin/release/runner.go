@@ -15,6 +15,11 @@ import (
 	"skep/store/pace"
 )
 
+// A release is the stored plan of a deploy or rollback, with one step for each service: a request to create, update or
+// remove it. A step must wait for its dependencies, and the new tasks may crash after it was sent, so a loop polls the
+// stack until the result is known. order.go says which steps are due, and verdict.go when the release has succeeded or
+// failed.
+
 const (
 	// pollInterval is the time between two reads of the stack's state.
 	pollInterval = 250 * time.Millisecond
@@ -176,6 +181,7 @@ func recordStatuses(r *object.Release, statuses map[string]serviceStatus) {
 		step := r.Step(name)
 		step.State = status.state
 		step.Completed = status.completed
+		// Routine marks a state that every good release passes through.
 		step.Routine = status.condition < notServing && !status.isDelayed
 		if status.condition == notServing {
 			// Many healthy applications take a while to respond, so this is not worded as an error. If the service

@@ -16,6 +16,9 @@ import (
 	"skep/store/object"
 )
 
+// Services refer to networks, secrets and configs, so those must exist before a release (the plan of a deploy) can name
+// their IDs. This file validates and uploads them. It also decides whether a deploy looks up an image's digest again.
+
 // Upload creates or updates the networks, secrets and configs of a stack, before its release is planned. That changes
 // no service: new data under an existing name becomes a new version of the object, and services keep the version that
 // they have. Secrets and configs for which plan has the action "keep" are skipped. created is called before each

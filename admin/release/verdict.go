@@ -50,7 +50,8 @@ func newVerdict(now time.Time) *verdict {
 // outcome updates the timers, and returns the outcome of a release, or Deploying if it is still open. statuses has
 // the status of each service, by name.
 func (v *verdict) outcome(r *object.Release, statuses map[string]serviceStatus, now time.Time) object.Outcome {
-	// A bystander is ignored, unless somebody else has changed it since.
+	// A bystander is a service that must not decide the outcome, usually because the release does not change it. It is
+	// ignored, unless somebody else has changed it since.
 	statuses = maps.Clone(statuses)
 	maps.DeleteFunc(statuses, func(name string, status serviceStatus) bool {
 		return r.Step(name).Bystander && status.condition != replaced
@@ -59,7 +60,10 @@ func (v *verdict) outcome(r *object.Release, statuses map[string]serviceStatus, 
 	hasFailed := v.hasFailed(r, statuses, now)
 	jobIsRunning := anyOf(statuses, func(status serviceStatus) bool { return status.jobRunning })
 	isMonitored := anyOf(statuses, func(status serviceStatus) bool { return status.monitored })
-	mayGrow := r.IsRecorded() && r.By != "" // its client may be about to send further services
+	// A recorded release follows "docker stack deploy", which sends one service at a time, so more may be coming.
+	mayGrow := r.IsRecorded() && r.By != ""
+	// Retry is set if this release has failed before. Its tasks then have to prove that they stay up, even if none is
+	// new.
 	mustStayUp := r.Retry || mayGrow || anyOf(statuses, func(status serviceStatus) bool { return status.hasNewTask })
 	switch {
 	case anyIn(statuses, replaced):

@@ -154,7 +154,8 @@ func listNodes(ctx context.Context, s store.Proposer, found pathsByNode) {
 	}
 }
 
-// storedDecisions returns a copy of a stack's record, or a new one.
+// storedDecisions returns a copy of a stack's decisions, or empty ones. Decisions are the choices that later deploys
+// must keep, and include the node list of each bind mount.
 func storedDecisions(s *store.Snapshot, stack string) *object.StackDecisions {
 	if stored, ok := s.StackDecisions.Get(stack); ok {
 		return object.Copy(stored)

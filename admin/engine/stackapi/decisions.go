@@ -11,8 +11,12 @@ import (
 	"skep/store/object"
 )
 
-// showDecisions replies with a stack's decisions: the choices of earlier deploys that later ones must keep, such as
-// what each mount has become. For an unknown stack they are empty.
+// Some choices of a deploy cannot be derived from the Compose file again, but must stay the same in later deploys, from
+// any client. The swarm stores them for each stack as its decisions ([object.Decisions]). Examples are whether a mount
+// has become a volume or a bind mount, and ReadAs, which says whether the file is read as a Compose project or as a
+// Swarm stack file.
+
+// showDecisions replies with a stack's decisions. For an unknown stack they are empty.
 func (a *API) showDecisions(w http.ResponseWriter, r *http.Request) error {
 	s, err := a.State.Read(r.Context())
 	if err != nil {

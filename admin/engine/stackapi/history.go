@@ -42,11 +42,14 @@ func (a *API) showHistory(w http.ResponseWriter, r *http.Request) error {
 	now := swarmstate.Stack(s, name)
 	for _, each := range releases {
 		isRunning := each.Outcome == object.Deploying && each.Begun
-		if isRunning && s.Cluster().Level() < api.DecisionsLevel { // the field Routine cannot be stored, so compute it now
+		// A step's field Routine tells clients that its state is normal progress. An older format level cannot store
+		// it, so it is computed now.
+		if isRunning && s.Cluster().Level() < api.DecisionsLevel {
 			each = release.Progress(each, now)
 		}
 		history.Releases = append(history.Releases, release.View(each))
 	}
+	// On request, say for each release whether a rollback to it would fail because an image is gone.
 	if httpapi.Flag(r, "images") {
 		var lookups sync.WaitGroup
 		for i, each := range releases {

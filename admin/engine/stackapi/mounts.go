@@ -19,12 +19,33 @@ import (
 	"skep/store/volumes"
 )
 
+// A Compose file can mount a directory of the user's project, such as ./conf, which the swarm's nodes do not have. A
+// deploy therefore decides what each mount becomes, for example a bind mount of a path on the nodes, or a volume into
+// which each deploy uploads a new version of the files. This file has the manager's three parts in that:
+//   - It merges those decisions into the stack's stored ones, which later deploys must keep (mergedMounts).
+//   - It creates the volumes for a deploy from the dashboard (createVolumes).
+//   - It finds out afterwards which uploaded changes did not reach their volumes, and records them in the release, the
+//     stored record of the deploy (unappliedChanges).
+//
+// A change may not reach its volume because the tasks write there too, and a deploy must not destroy their data. The
+// volume's home, the node with its data, reports three cases in a [filetree.Change]:
+//   - Conflicts are files that both the deploy and a task have changed. One conflict blocks the whole version.
+//   - LeftOut are changed files that were skipped, because their paths are ignored and count as the tasks' data.
+//   - Spared are files that the new version no longer has, but that were not deleted because they may be data.
+//
+// The last two only cause warnings. A conflict makes the release incomplete, and is stored twice: as a message for the
+// user in Release.Withheld, and as the volume's name in Release.Unarrived, from which a rollback learns that this
+// version never ran.
+
 // compareTimeout limits how long we wait for home nodes to compare the files in their volumes.
 const compareTimeout = 10 * time.Second
 
-// mergedMounts returns what a stack stores about its mounts after a deploy.
+// mergedMounts returns the mount decisions to store after a deploy. before has the stored ones, sent those from the
+// client, and role is that of the user who deploys.
 func mergedMounts(before, sent object.Decisions, role admin.Role) []object.MountDecision {
-	if sent.ReadAs == "" { // an older client sends no decisions
+	// ReadAs says whether the file is a Compose project or a Swarm stack file. It is empty only if the client is older,
+	// and sends no decisions at all.
+	if sent.ReadAs == "" {
 		return before.Mounts
 	}
 	if role >= admin.Admin {
@@ -77,6 +98,8 @@ func (a *API) findUnappliedChanges(ctx context.Context, s *store.Snapshot, r *ob
 	asked := map[string]bool{}
 	for _, step := range r.Steps {
 		hasContainer := step.Spec != nil && step.Spec.TaskTemplate.ContainerSpec != nil
+		// A step is the release's plan for one service. A bystander is a service that does not count for the release's
+		// outcome, usually because it is unchanged.
 		if !hasContainer || step.Bystander {
 			continue
 		}
@@ -88,6 +111,7 @@ func (a *API) findUnappliedChanges(ctx context.Context, s *store.Snapshot, r *ob
 				continue
 			}
 			asked[name] = true
+			// Messages name the path from the Compose file if the volume has it in a label.
 			folder := cmp.Or(v.Labels[labelspec.Folder], v.Labels[labelspec.File], name)
 			change := cmp.Or(a.pendingChange(ctx, name, version), &filetree.Change{})
 			if len(change.Spared) > 0 && len(change.Conflicts) == 0 {
@@ -109,8 +133,8 @@ func (a *API) findUnappliedChanges(ctx context.Context, s *store.Snapshot, r *ob
 	return unapplied
 }
 
-// addTo records the unapplied changes in a release. If the swarm's format level is too low for the fields Withheld and
-// Unarrived, they are all stored as warnings.
+// addTo records the unapplied changes in a release. level is the swarm's format level, which limits the stored fields
+// to those that all managers can read. If it is too low for Withheld and Unarrived, conflicts are stored as warnings.
 func (m unappliedChanges) addTo(r *object.Release, level object.Format) {
 	add := func(list *[]string, texts []string) {
 		for _, text := range slices.Sorted(slices.Values(texts)) {

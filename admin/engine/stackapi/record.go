@@ -17,6 +17,10 @@ import (
 	"skep/store/object"
 )
 
+// A release is the stored plan of a deploy or a rollback, which the leader then runs. Planning happens outside any
+// transaction, so another deploy may change the stack in the meantime. This file stores a release only if the stack is
+// still as its plan saw it, and otherwise has the caller plan again.
+
 // numberOf returns the number of a release, or 0 for nil.
 func numberOf(r *object.Release) uint64 {
 	if r == nil {
@@ -79,6 +83,7 @@ func (a *API) record(ctx context.Context, plan swarmapi.CheckedPlan, decided *ob
 		if !stored.LeaderHasWork {
 			reply.Run = forClient(planned)
 		}
+		// decided has the choices that later deploys must keep (decisions.go). An older format level cannot store them.
 		if decided != nil && stored.Level >= api.DecisionsLevel {
 			putDecisions(tx, object.Copy(decided))
 		}
@@ -99,6 +104,7 @@ func forClient(planned *object.Release) *object.Release {
 func requirePayloads(tx *store.Tx, r *object.Release) error {
 	for _, spec := range r.Specs() {
 		for _, id := range object.PayloadIDs(spec.TaskTemplate.ContainerSpec) {
+			// There makes the transaction fail if the object has changed or is gone when it commits.
 			if secret, ok := tx.Base().Secrets.Get(id); ok {
 				tx.There(secret)
 			} else if config, ok := tx.Base().Configs.Get(id); ok {

@@ -25,6 +25,12 @@ import (
 	"skep/store/object"
 )
 
+// Each deploy of a stack is stored as a numbered release, with the specs of its services. A rollback restores the specs
+// of an earlier release, the target, but never its data. This file chooses the target, and rejects the rollback before
+// any task stops if its images are gone or it would switch a service to older data.
+//
+// A rollback's Origin is the number of the release that first had its specs.
+
 // rollBack returns a stack to an earlier release. A rollback is itself a new release, with the specs and the file of
 // the earlier one, so it is planned, checked and run like a deploy.
 func (a *API) rollBack(ctx context.Context, stack string, req api.RollbackRequest) (api.ReleaseReply, error) {

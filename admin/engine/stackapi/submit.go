@@ -65,6 +65,7 @@ func (a *API) planDeploy(ctx context.Context, stack string, req api.ReleaseReque
 	r.Withheld = slices.Concat(req.Withheld, plan.Withheld)
 	r.Commit = req.Commit
 	unapplied.addTo(r, plan.State.Cluster().Level())
+	// Store the choices that later deploys must keep (decisions.go) together with the release.
 	specs := map[string]swarm.ServiceSpec{}
 	for _, spec := range req.Services {
 		specs[spec.Name] = spec
@@ -75,6 +76,7 @@ func (a *API) planDeploy(ctx context.Context, stack string, req api.ReleaseReque
 	if len(plan.Updates) == 0 {
 		decided.Updates = nil // as it is stored, so that an unchanged deploy writes nothing
 	}
+	// Advice is the warnings that are shown once, and not repeated at the next deploy (advice.go).
 	advice := slices.Concat(req.Advice, plan.Advice, notKept)
 	reply, err := a.record(ctx, plan, &object.StackDecisions{ID: stack, Decisions: decided, Advised: adviceDigests(advice)})
 	if isStored := reply.Number != 0; isStored {
@@ -84,7 +86,9 @@ func (a *API) planDeploy(ctx context.Context, stack string, req api.ReleaseReque
 	return reply, err
 }
 
-// checkComplete rejects an atomic deploy if some of its changes, to files or images, cannot be deployed.
+// checkComplete rejects an atomic deploy (--atomic: all or nothing) if some of its changes are "withheld", which means
+// that they cannot be deployed. The client reports such changes of files, the plan those of images whose tags do not
+// resolve, and unapplied those that conflict with a task's changes in a volume.
 func checkComplete(req api.ReleaseRequest, plan swarmapi.CheckedPlan, unapplied unappliedChanges) error {
 	withheld := slices.Concat(req.Withheld, plan.Withheld, unapplied.withheld)
 	if !req.Atomic || len(withheld) == 0 {
