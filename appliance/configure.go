@@ -35,7 +35,8 @@ type configurer struct {
 
 var _ nodefile.Node = (*configurer)(nil)
 
-// Check implements [nodefile.Node].
+// Check implements [nodefile.Node]. It reports why the node could not change from one file to the other, and applies
+// nothing.
 func (cf *configurer) Check(ctx context.Context, from, to *config.Config) error {
 	network, err := nodeapi.Network(cf.machine.links.hides)
 	if err != nil {
@@ -65,7 +66,7 @@ func checkCaller(caller admin.Principal, to *config.Config) error {
 	return nil
 }
 
-// Healthy implements [nodefile.Node].
+// Healthy implements [nodefile.Node]. A locked node, whose keystore waits for the unlock key, is never healthy.
 func (cf *configurer) Healthy(ctx context.Context) error {
 	if !cf.member.unlocked.Load() {
 		return errors.New("the node is locked")
@@ -84,7 +85,7 @@ func (cf *configurer) OwnAddress(ctx context.Context) error {
 // Fresh implements [nodefile.Node].
 func (cf *configurer) Fresh() bool { return cf.member.unlocked.Load() && cf.member.membership.Fresh() }
 
-// Flawed implements [nodefile.Node].
+// Flawed implements [nodefile.Node]. It returns the errors of the settings that could not be applied.
 func (cf *configurer) Flawed() error { return cf.machine.flaws.Err() }
 
 // Configure implements [nodefile.Node]. It applies as much of c as it can. Settings that fail are recorded as
@@ -142,7 +143,7 @@ func (cf *configurer) configureProcess(ctx context.Context) {
 	}
 }
 
-// CheckBoot implements [nodefile.Node].
+// CheckBoot implements [nodefile.Node]. It checks whether the file would still work at the machine's next boot.
 func (cf *configurer) CheckBoot(file *config.Config) error {
 	return cf.machine.nextBoot.CheckFile(file)
 }

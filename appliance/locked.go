@@ -38,6 +38,7 @@ func (n *node) runLocked(ctx context.Context, why error) error {
 	if err := n.openLockedAPI(ctx, l, hint); err != nil {
 		return fmt.Errorf("admin API: %w", err)
 	}
+	// The keeper is a small separate process that tells the managers that this node's containers are still running.
 	if err := n.newKeeperLink().StartAlone(); err != nil {
 		n.logger.WarnContext(ctx, "could not start the keeper process; the managers will consider this locked node down", "err", err)
 	}
@@ -109,6 +110,7 @@ func (n *node) runWithLockedDisk(ctx context.Context) (err error) {
 	if n.audits.locked, err = n.audits.open("audit-locked", n.machine.preUnlock.Keyring()); err != nil {
 		return err
 	}
+	// "skep status" still works, with the problems of the node file ("flaws") and of the machine.
 	list := api.Route{Pattern: "GET /skep/problems", Role: admin.Viewer, Handle: func(w http.ResponseWriter, _ *http.Request) error {
 		return api.Reply(w, append([]problems.Problem{}, append(n.machine.flaws.Problems(), hostos.Problems()...)...))
 	}}

@@ -71,10 +71,14 @@ func (mb *member) discardPiece(ctx context.Context, id, key string) error {
 	return volumerpc.NewClient(mb.membership.Connect).Discard(ctx, id, key)
 }
 
+// preparePiece asks a node to make the data with the given key ready for use as a volume's data, and returns the key of
+// the result. With cloneID, it prepares a copy for that new volume instead.
 func (mb *member) preparePiece(ctx context.Context, id, key, cloneID, cloneName string) (string, error) {
 	return volumerpc.NewClient(mb.membership.Connect).Prepare(ctx, id, key, volumerpc.Ref{ID: cloneID, Name: cloneName})
 }
 
+// volumeUse returns the query by which a node asks the managers which volumes are used by services, or are on other
+// nodes.
 func (mb *member) volumeUse() volumehost.UseQuery {
 	return volumehost.UseQuery{Swarm: mb.membership, InSwarm: mb.inSwarm}
 }

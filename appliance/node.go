@@ -26,6 +26,13 @@ import (
 	"skep/pki/seal"
 )
 
+// This file has the life cycle of the daemon: it opens the components in dependency order, runs them until one fails or
+// the daemon is stopped, and closes them.
+//
+// Startup has two stages, because the keystore, which has the keys for the node's other files, may be locked until an
+// operator enters the swarm's unlock key (autolock). The first stage opens only what is needed to serve the API through
+// which that key arrives. The node file is the node's configuration file, and the OS image is Skep's own Linux.
+
 // node is a running Skep daemon. It opens its components ("parts") in order, connects them to the API and to the
 // swarm, and runs them.
 type node struct {
@@ -86,6 +93,7 @@ func newNode(cfg *config.Config, logs io.Writer) *node {
 // runAndClose runs the node until ctx is done or a part fails, and then closes it. Containers keep running
 // afterwards. It returns [nodefile.ErrRestart] if the process must be restarted.
 func (n *node) runAndClose(ctx context.Context) error {
+	// If the machine shuts down, the node keeps running until it has handed its volumes over to other nodes.
 	ctx, cancel := n.machine.shutdown.Outlast(ctx)
 	defer cancel()
 	ended := make(chan error, 1)
@@ -142,9 +150,9 @@ type step struct {
 func (n *node) openLocked(ctx context.Context) error {
 	return n.open(ctx, []step{
 		{"data directory", n.machine.openDir},
-		{"pre-unlock identity", n.machine.openPreUnlock},
-		{"next boot", n.openNextBoot},
-		{"system", n.machine.openSystem},
+		{"pre-unlock identity", n.machine.openPreUnlock}, // the API's TLS certificate
+		{"next boot", n.openNextBoot},                    // what the node remembers of earlier boots
+		{"system", n.machine.openSystem},                 // only on the OS image
 		{"users", n.admission.open},
 		{"keystore", n.openKeys},
 	})
@@ -154,14 +162,14 @@ func (n *node) openLocked(ctx context.Context) error {
 func (n *node) openRuntime(ctx context.Context) error {
 	return n.open(ctx, []step{
 		{"swarm", n.openMembership},
-		{"runtime program", n.workloads.install},
+		{"runtime program", n.workloads.install}, // the binary that starts containers
 		{"kernel", n.prepareKernel},
 		{"network", n.network.Open},
 		{"images", n.images.open},
 		{"images", n.workloads.openVolumes},
 		{"containers", n.workloads.openContainers},
 		{"builder", n.workloads.openBuilder},
-		{"room", n.workloads.openRoom},
+		{"room", n.workloads.openRoom}, // registers the data that may be deleted to free disk space
 	})
 }
 
@@ -171,7 +179,7 @@ func (n *node) openUnlocked(ctx context.Context) error {
 		return err
 	}
 	return n.open(ctx, []step{
-		{"keeper", n.network.TakeOverNames},
+		{"keeper", n.network.TakeOverNames}, // takes DNS back from the process that served it meanwhile
 		{"gossip", n.network.OpenGossip},
 		{"history", n.openHistory},
 		{"admin API", n.openAPI},
@@ -207,33 +215,36 @@ func (n *node) lockedParts() []part {
 func (n *node) parts() []part {
 	return []part{
 		{"networks", n.network.Own.Run},
-		{"names", n.network.Names.Run},
-		{"data plane", n.network.Plane.Run},
+		{"names", n.network.Names.Run},      // DNS for containers
+		{"data plane", n.network.Plane.Run}, // the swarm's networks
+		// Restores the nftables rules if another program deletes them.
 		{"packet filter", func(ctx context.Context) error { return n.network.Own.WatchFlushes(ctx, n.network.Plane.Flushed) }},
-		{"tunnel", n.network.Tunnel.Run},
+		{"tunnel", n.network.Tunnel.Run}, // WireGuard
 		{"floating addresses", n.network.Floating.Run},
+		// Finds the nodes whose tasks cannot be reached from here.
 		{"reach", func(ctx context.Context) error { return n.network.Plane.WatchReach(ctx, n.member.refreshDescription) }},
 		{"proxy", n.network.Proxy.Run},
-		{"suspects", n.network.Suspects.Run},
-		{"keeper", n.network.Keeper.Run},
+		{"suspects", n.network.Suspects.Run}, // tells the data plane which nodes are lost
+		{"keeper", n.network.Keeper.Run},     // the helper process that outlives this one
 		{"containers", n.workloads.containers.Run},
 		{"runtime program", n.workloads.installEarly},
 		{"builder", n.workloads.builder.Run},
 		{"logs of ended tasks", n.workloads.keptLogs.Run},
-		{"scratch space", n.workloads.volumeHost.Sweep},
+		{"scratch space", n.workloads.volumeHost.Sweep}, // removes what an earlier process has left
 		{"standalone", n.workloads.standalone.Run},
 		{"swarm", func(ctx context.Context) error { return n.member.membership.Run(ctx, n.membershipParts()) }},
 		{"gossip", n.network.Gossip.Run},
-		{"preload", n.images.preload},
-		{"room", n.machine.room.Run},
-		{"growth", n.machine.growth.Run},
+		{"preload", n.images.preload},    // loads the images that the node file names
+		{"room", n.machine.room.Run},     // frees disk space
+		{"growth", n.machine.growth.Run}, // predicts when the disks will be full
+		// Compares this node's clock with the managers'.
 		{"clocks", func(ctx context.Context) error { return n.diagnosis.clocks.Run(ctx, n.member.membership) }},
-		{"reports", n.diagnosis.reporter.Run},
+		{"reports", n.diagnosis.reporter.Run}, // sends the node's problems to the leader
 		{"users", n.admission.access.Run},
-		{"starts of problems", n.diagnosis.startsFile().Run},
-		{"maintenance", n.workloads.endMaintenance},
+		{"starts of problems", n.diagnosis.startsFile().Run}, // saves when each problem began
+		{"maintenance", n.workloads.endMaintenance},          // undoes the drain from before a reboot
 		{"usage history", n.history.usage.Run},
-		{"timeline", n.history.timeline.Run},
+		{"timeline", n.history.timeline.Run}, // records past events
 	}
 }
 

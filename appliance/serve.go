@@ -11,6 +11,10 @@ import (
 	"skep/appliance/pool"
 )
 
+// The admin API is Docker's Engine API plus Skep's own routes. This file starts serving it on the node's listeners
+// (n.front), and provides its host names, its TLS certificate and the pool's routes. The node file is the node's
+// configuration file.
+
 // serve serves the admin API on all listeners until ctx ends. It notifies systemd that
 // the node is ready.
 func (n *node) serve(ctx context.Context) error {

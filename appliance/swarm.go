@@ -26,6 +26,9 @@ import (
 
 // This file connects the node to its swarm. Package membership creates or joins the swarm and runs the worker and
 // manager roles. It knows nothing of containers, images or networks, so the node passes those in as callbacks.
+//
+// The callbacks run in three scopes: on every member of the swarm, on every manager (WithReplica, because a manager has
+// a replica of the Raft store), and only on the leader (Manager).
 
 // openMembership creates the membership and the parts that depend on it. The keystore must be open.
 func (n *node) openMembership(context.Context) error {
@@ -42,7 +45,11 @@ func (n *node) openMembership(context.Context) error {
 		HasVolume:  n.workloads.hasVolume,
 		AwaitClock: hostos.AwaitClock,
 	})
+	// From now on, the swarm's users may call this node's API too.
 	n.admission.access.Attach(usersMembership{n.member.membership, n.member.keys})
+	// For "skep status", each node's reporter sends its problems to the leader, whose exchange collects them. The
+	// leader's reply includes UsersStamp, a digest of the users that the node should admit, so the node notices
+	// changes.
 	n.diagnosis.reporter = n.diagnosis.newReporter()
 	n.diagnosis.reports = &status.Exchange{
 		Membership: n.member.membership,
@@ -50,7 +57,10 @@ func (n *node) openMembership(context.Context) error {
 		UsersStamp: users.Stamp,
 		Logger:     n.logger,
 	}
+	// Restore the times at which the current problems began, from before this process started.
 	n.diagnosis.startsFile().Load()
+	// With "unlock: tpm" in the node file, this saves the autolock key so that the node can unlock itself after a
+	// reboot.
 	n.member.unlockKey = &keystore.KeySaver{Keys: n.member.keys, File: n.machine.file, Logger: n.logger}
 	return nil
 }
@@ -58,34 +68,50 @@ func (n *node) openMembership(context.Context) error {
 // membershipParts returns the callbacks through which the membership uses the rest of the node.
 func (n *node) membershipParts() membership.Parts {
 	return membership.Parts{
-		Executor:   executor{n.workloads.tasks},
-		DataPlane:  n.network.Plane,
-		TunnelKey:  n.network.Tunnel.PublicKey,
-		Rerouted:   n.network.Plane.Refresh,
-		Leaving:    n.workloads.leaveSwarm,
-		Describe:   n.machine.describe,
-		Serve:      n.serveManagers,
-		SendImages: sendImages(n.images.store),
-		Gossip:     func(m membership.Gossip) { n.network.Gossip.Set(gossipAs(m)) },
-		Routes:     n.controlRoutes(),
-		Rekey:      n.newKeyRotation().Run,
-		Committed:  n.recorder.Committed,
+		Executor:   executor{n.workloads.tasks}, // runs the tasks that are assigned to this node
+		DataPlane:  n.network.Plane,             // sets up their networks
+		TunnelKey:  n.network.Tunnel.PublicKey,  // the WireGuard key that other nodes need
+		Rerouted:   n.network.Plane.Refresh,     // called when routes to other nodes may have changed
+		Leaving:    n.workloads.leaveSwarm,      // disconnects standalone containers from swarm networks
+		Describe:   n.machine.describe,          // the node's description, for the managers
+		Serve:      n.serveManagers,             // handles the managers' requests to this node
+		SendImages: sendImages(n.images.store),  // tells the leader which images this node has
+		// Gossip receives the swarm's members and the gossip keys whenever they change.
+		Gossip:    func(m membership.Gossip) { n.network.Gossip.Set(gossipAs(m)) },
+		Routes:    n.controlRoutes(),
+		Rekey:     n.newKeyRotation().Run, // follows changes of the autolock key
+		Committed: n.recorder.Committed,   // metric: the duration of a Raft commit
+		// These are used only while this node is the leader.
 		Manager: manager.Config{
+			// The leader queries other nodes for their volumes, their subnets and their HTTP proxies' counters, and
+			// indexes the lists of images that they send.
 			Volumes:        n.member.volumeClient(),
 			Subnets:        nodeapi.AddressClient(n.member.membership.Connect).Subnets,
 			Traffic:        trafficOf(remote.NewClient(n.member.membership, n.member.membership.Connect)),
 			ImageInventory: n.images.index.Set,
-			Ask:            presence.Asker{Port: gossip.Port, Tunnel: tunnelOf(n.machine.dir)}.Ask,
-			Listen:         lease.OnPort(gossip.Port, tunnelOf(n.machine.dir)),
-			Scheduled:      n.recorder.Scheduled,
-			Rescheduler:    n.pool.Reschedule,
-			Releases:       func(ctx context.Context, s store.Proposer) error { return n.api.CarryOutReleases(ctx, s) },
-			CopyImages:     n.images.copier(),
-			SaveState:      n.images.stateSaver().Run,
+			// Before the leader declares a node down, it asks over UDP whether the node's containers still run.
+			Ask: presence.Asker{Port: gossip.Port, Tunnel: tunnelOf(n.machine.dir)}.Ask,
+			// Nodes renew the leases of volumes with automatic failover here.
+			Listen: lease.OnPort(gossip.Port, tunnelOf(n.machine.dir)),
+			// Scheduled is a metric, the duration of a scheduler run. The other four are loops: they replace the
+			// containers of the pool (the API that presents all nodes as one Docker host), run stack deploys, keep each
+			// service's image on two nodes, and back up the swarm's state.
+			Scheduled:   n.recorder.Scheduled,
+			Rescheduler: n.pool.Reschedule,
+			Releases:    func(ctx context.Context, s store.Proposer) error { return n.api.CarryOutReleases(ctx, s) },
+			CopyImages:  n.images.copier(),
+			SaveState:   n.images.stateSaver().Run,
 		},
+		// These loops run on every manager.
 		WithReplica: []func(context.Context, store.Proposer) error{
+			// Publish Docker events, count failed tasks for the metrics, track the nodes' load for the pool, note when
+			// problems begin, and notice when the swarm's format level starts to support users.
 			n.journal.Watch, n.recorder.Watch, n.pool.Run, n.diagnosis.reports.Watch, n.admission.access.Watch,
+			// Send alerts (except in a swarm that was restored as a test), record the swarm's events in the history,
+			// and copy the older events that this manager is missing from other nodes.
 			n.member.unlessRehearsal(n.notifier().Run), n.history.followSwarm, n.history.inheritEvents,
+			// A user can accept a problem in "skep status" until its text changes. This adapts acceptances from an
+			// older version to the present version's texts.
 			func(ctx context.Context, _ store.Proposer) error { return n.api.UpdateAcceptedWording(ctx) },
 		},
 	}
@@ -128,8 +154,8 @@ func (e executor) Controller(a *object.Assignment) (agent.Controller, error) {
 	return c, nil
 }
 
-// controlRoutes returns the routes that this node serves to other nodes on its control port while it is a manager, in
-// addition to the membership's own.
+// controlRoutes returns the routes that this node serves to other nodes while it is a manager, in addition to the
+// membership's own. They are on the control port, which is for requests between nodes.
 func (n *node) controlRoutes() []control.Route {
 	nodes := []control.Class{control.Worker, control.Manager}
 	relay := imagehost.NewRelay(imagehost.RelayConfig{
@@ -143,16 +169,16 @@ func (n *node) controlRoutes() []control.Route {
 	})
 	lookup := imagehost.Lookup(n.images.index, n.member.membership.Leading)
 	return append(n.diagnosis.reports.Routes(), []control.Route{
-		{For: nodes, Pattern: imagehost.SharePattern, Handler: relay},
-		{For: nodes, Pattern: "POST /lookup", Handler: control.Handle(lookup)},
-		n.images.releases.Route(),
-		n.images.releases.NeedsRoute(),
-		n.member.volumeUse().Route(),
-		n.member.volumeUse().ElsewhereRoute(),
-		n.images.lastCopiesRoute(),
-		status.RouteClock(),
-		usersRoute(n.member.membership),
-		n.workloads.maintenance.Route(),
-		n.workloads.maintenance.HandOverRoute(),
+		{For: nodes, Pattern: imagehost.SharePattern, Handler: relay},          // relays an image from another node
+		{For: nodes, Pattern: "POST /lookup", Handler: control.Handle(lookup)}, // which nodes have an image
+		n.images.releases.Route(),               // like NeedsRoute, for version 1.0.0 and older
+		n.images.releases.NeedsRoute(),          // whether the swarm still needs an image
+		n.member.volumeUse().Route(),            // which volumes services use
+		n.member.volumeUse().ElsewhereRoute(),   // which volumes are on other nodes
+		n.images.lastCopiesRoute(),              // which images would be lost with a node
+		status.RouteClock(),                     // this manager's time, to detect clock skew
+		usersRoute(n.member.membership),         // which users a node should admit
+		n.workloads.maintenance.Route(),         // a node's drain before a reboot, and its end
+		n.workloads.maintenance.HandOverRoute(), // which volumes a node must hand over before it shuts down
 	}...)
 }

@@ -38,7 +38,10 @@ func (m *machine) runOSImageParts(ctx context.Context) error {
 	if s == nil {
 		return nil
 	}
+	// These jobs confirm an OS update once the node is healthy, install the OS without an operator, keep disk space
+	// free for "skep os debug", and drain the node before a requested reboot or power-off.
 	parts := []part{{"slots", s.ConfirmUpdate}, {"install", s.InstallUnattended}, {"reserve", hostos.KeepReserve}, {"power", s.AwaitEnd}}
+	// The name may then come from DHCP, and the node must restart if it changes.
 	if m.cfg.Hostname == "" {
 		parts = append(parts, part{"name", func(ctx context.Context) error { return hostos.FollowName(ctx, m.host.Name()) }})
 	}

@@ -17,6 +17,10 @@ import (
 	"skep/appliance/boot/bootentry"
 )
 
+// The kernel runs the OS image from an initramfs, so it does not know which disk it was booted from. This file finds
+// that disk, and maintains its partition table (GPT). Two partitions matter: SWARM-CONFIG has the node's configuration,
+// and the data partition, which the first boot adds, is mounted on /var.
+
 const (
 	configPartition = gpt.ConfigName
 	dataPartition   = gpt.DataName

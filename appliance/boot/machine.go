@@ -9,6 +9,10 @@ import (
 	"skep/appliance/boot/initctl"
 )
 
+// This file is the main sequence of the init process (PID 1) of Skep's OS image. It runs the boot steps in order,
+// starts the node (the Skep daemon) as a child, and waits for a request to shut down. The node file is the node's
+// configuration.
+
 // machine holds the state of the init process. Each boot step fills in fields that later steps use.
 type machine struct {
 	version  string
@@ -64,6 +68,7 @@ func (m *machine) steps() []step {
 		// The node file comes from local sources first, because it may describe the network.
 		{name: "configuration", run: m.configure},
 		{name: "network", run: m.net.connect},
+		// Then it is fetched from servers, such as a cloud's metadata service.
 		{name: "sources", run: m.fetch},
 		// Only now is it known whether the node file asks for encryption.
 		{name: "data", run: m.storage.createData},

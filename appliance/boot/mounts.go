@@ -13,6 +13,9 @@ import (
 	"skep/exec/syspaths"
 )
 
+// The OS image runs from its initramfs, and has no fstab. This file sets up the file systems that the node and its
+// containers expect, and makes the root read-only once the boot has finished writing to it.
+
 // leaveRootfs mounts the initramfs on itself and moves that mount over "/". The
 // root directory then has a parent mount. Without one pivot_root(2) fails with EINVAL,
 // and with it every container. Nothing is copied. This comes before any mount is

@@ -16,6 +16,10 @@ import (
 	"skep/admin/osimage"
 )
 
+// The OS image has no journald, so the init process collects the output of the node (the Skep daemon, its child)
+// itself. This file passes that output to the console and the disk, and saves reports of crashes of the node and the
+// kernel.
+
 // keptLines is the number of lines of the node's output that a crash report contains.
 const keptLines = 500
 

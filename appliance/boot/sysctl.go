@@ -12,6 +12,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// The OS image has no systemd or sysctl.conf, so the init process sets the kernel's parameters and the resource limits
+// itself. This file also parses the kernel's command line.
+
 // sysctls returns the OS image's default kernel settings. They are set before any network driver is loaded, because
 // an interface copies the "default" settings when it is created.
 func sysctls() map[string]string {
@@ -29,7 +32,7 @@ func sysctls() map[string]string {
 		"fs.aio-max-nr":               "1048576",
 		"fs.inotify.max_user_watches": "524288",
 		"net.ipv4.ip_forward":         "1",
-		// 2 accepts router advertisements although the machine forwards.
+		// Forwarding normally makes the kernel ignore router advertisements. accept_ra=2 keeps accepting them.
 		"net.ipv6.conf.all.forwarding":    "1",
 		"net.ipv6.conf.default.accept_ra": "2",
 		"net.ipv4.tcp_keepalive_time":     "600",

@@ -19,6 +19,10 @@ import (
 	"skep/store/durable"
 )
 
+// With autolock, a node's keystore opens only with the swarm's unlock key, which an operator normally enters after each
+// start. This file avoids that where the node has a copy of the key: from its own previous process, or on a partition
+// that the TPM protects.
+
 // savedKeyPath holds a copy of the unlock key if the node file has "unlock: tpm", so that the node can unlock itself
 // after a reboot. It is on the encrypted data partition, which only the TPM or the recovery key can open.
 const savedKeyPath = osimage.LogDir + "/unlock-key"
@@ -71,6 +75,7 @@ func (k *KeySaver) Update() {
 	var err error
 	// Save the key only on a partition that the TPM protects. Anywhere else the copy would defeat autolock.
 	keeps := wanted && hostos.OpensItself(f)
+	// Tell the init process, whose watchdog avoids a reboot that would leave the node locked.
 	initctl.NoteRebootLocks(key != nil && !keeps)
 	if keeps {
 		if kept, _ := os.ReadFile(savedKeyPath); bytes.Equal(kept, key) {

@@ -18,7 +18,9 @@ import (
 	"skep/pki/seal"
 )
 
-// Names in the data directory.
+// Names in the data directory. preUnlockName has the encrypted TLS certificate and its private key, and
+// preUnlockKeyName the key that encrypts them. "front" is the node's name for the listeners of its admin API, which use
+// that certificate.
 const (
 	preUnlockName    = "front"
 	preUnlockKeyName = "front.key"
@@ -120,7 +122,8 @@ func deriveMachineKey(secret []byte) (*ecdsa.PrivateKey, error) {
 	return ecdsa.ParseRawPrivateKey(elliptic.P256(), scalar)
 }
 
-// MachineKey returns the key by which clients recognise this machine. Only a reset changes it.
+// MachineKey returns the key by which clients recognise this machine. It is derived from the file preUnlockKeyName, so
+// it changes only if that file is replaced: after a reset, or if it was missing or damaged at startup.
 func (f *PreUnlockIdentity) MachineKey() *ecdsa.PrivateKey { return f.machineKey }
 
 func (f *PreUnlockIdentity) noteLost(name string, why error) {

@@ -10,14 +10,18 @@ import (
 	"skep/pki/seal"
 )
 
-// State is the content of the keystore.
+// State is the content of the keystore, the encrypted file with a node's identity. Three kinds of keys are involved:
+//   - The key encryption key (KEK) encrypts the keystore, and so is not part of State. It is in a file next to the
+//     keystore or, with autolock, is the swarm's unlock key, which the operator keeps.
+//   - The data encryption keys (DEKs) encrypt the node's other files.
+//   - Key is the private key of the node's TLS certificate, and encrypts no files.
 type State struct {
 	// DEKs are the data encryption keys, which encrypt the node's other files. The first is active; the others only
 	// decrypt older data. Only [Keystore.Lock], [Keystore.Unlocked] and [Keystore.RetireDEKs] change them.
 	DEKs []seal.Secret `cbor:"deks"`
-	// Locked is set if the keystore's own key is an unlock key.
+	// Locked is set if the KEK is the swarm's unlock key.
 	Locked bool `cbor:"locked"`
-	// KEKVersion is the cluster's KEKVersion when the keystore's key was set.
+	// KEKVersion is the version that the swarm's unlock key had when the KEK was set.
 	KEKVersion uint64 `cbor:"kek_version"`
 
 	// ClusterID and NodeID are empty if the node is not in a swarm. RaftID is empty if it is not a manager.
@@ -47,12 +51,12 @@ type State struct {
 	// a keystore with this field.
 	Rehearsal bool `cbor:"rehearsal,omitempty"`
 
-	// StaleKey is set if Key was stored under a KEK that was replaced: the node
-	// needs a new key. A new Key clears it.
+	// StaleKey is set if the KEK was replaced after the TLS key was stored. An old keystore in free disk blocks could
+	// reveal that TLS key, so the node needs a new one. Changing Key clears the flag.
 	StaleKey bool `cbor:"stale_key"`
 
-	// Key and Certificate are the node's own, Roots are those that it trusts; all
-	// in PEM.
+	// Key and Certificate are the node's TLS private key and certificate, and Roots the CA certificates that it trusts.
+	// All are in PEM.
 	Key         seal.Secret `cbor:"key"`
 	Certificate []byte      `cbor:"certificate"`
 	Roots       []byte      `cbor:"roots"`
