@@ -120,7 +120,7 @@ func TestRun_StatusShowsNetworks(t *testing.T) {
 	})
 	got := run(t, cli.Config{}, "status")
 	for _, want := range []string{
-		"NETWORKS    load balancer: nft, encryption unavailable, 1 repair\n",
+		"NETWORKS    balanced by nft, encryption impossible, 1 repair\n",
 		"\nNOTES\n  service api does not see its clients' IP addresses: snat: set by the label skep.ingress.source\n" +
 			"  service web does not see its clients' IP addresses: snat on all but the first 40 published ports\n" +
 			"  on this node, this kernel has no VXLAN: no networks\n" +

@@ -69,7 +69,7 @@ func fullSizeOf(p object.TunnelPath) string {
 	case p.LargeEcho == 0:
 		return "no"
 	case p.Narrow:
-		return "yes, fragmented"
+		return "yes, in parts"
 	}
 	return "yes"
 }
@@ -77,7 +77,7 @@ func fullSizeOf(p object.TunnelPath) string {
 func resultOf(from string, p object.TunnelPath) string {
 	switch {
 	case p.Down:
-		return "not tested: the node is down"
+		return "not asked: it is down"
 	case p.Echo == 0:
 		return fmt.Sprintf("no response: if this persists, check that UDP port %d is open between %s and %s", p.Port, cmp.Or(p.Relay, from), p.To)
 	case p.LargeEcho == 0:

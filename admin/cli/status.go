@@ -192,7 +192,7 @@ func (v view) print(out io.Writer) error {
 		}
 	}
 	if len(v.accepted) > 0 {
-		fmt.Fprint(w, "\nACKNOWLEDGED\n")
+		fmt.Fprint(w, "\nACCEPTED\n")
 		for _, a := range v.accepted {
 			fmt.Fprintf(w, "  %s\n    by %s until %s; to undo that: %s\n", oneLine(a.What), oneLine(a.By), endOf(a), oneLine(renamed("skep status unack "+a.ID)))
 		}
@@ -227,15 +227,15 @@ func (v view) swarm() string {
 // networks returns the state of the node's part of the swarm's networks in one
 // line.
 func networks(h *object.NetworkHealth) string {
-	encryption := "encryption unavailable"
+	encryption := "encryption impossible"
 	if h.Encrypts {
-		encryption = "encryption available"
+		encryption = "encryption possible"
 	}
 	if h.WireGuard {
 		encryption = "encrypted by WireGuard"
 	}
-	return fmt.Sprintf("load balancer: %s, %s, %d %s",
-		cmp.Or(h.Balancer, "none"), encryption, h.Repaired, plural(int(h.Repaired), "repair", "repairs"))
+	return fmt.Sprintf("balanced by %s, %s, %d %s",
+		cmp.Or(h.Balancer, "nobody"), encryption, h.Repaired, plural(int(h.Repaired), "repair", "repairs"))
 }
 
 func plural(n int, one, many string) string {

@@ -51,7 +51,7 @@ func statusIfLost(ctx context.Context, docker command.Cli, args []string, format
 // printLosses prints a paragraph for each node. If there are several, the things that keep running are only named.
 func printLosses(out io.Writer, all []api.NodeLoss) error {
 	verdicts := map[api.Outcome]string{api.Continues: "everything keeps running", api.Recovers: "the swarm recovers by itself", api.Waits: "you have to act"}
-	labels := map[api.Outcome]string{api.Continues: "continues", api.Recovers: "recovers", api.Waits: "NEEDS ACTION"}
+	labels := map[api.Outcome]string{api.Continues: "goes on", api.Recovers: "back by itself", api.Waits: "WAITS FOR YOU"}
 	w := tabwriter.NewWriter(out, 0, 8, 2, ' ', 0)
 	row := func(label, kind, name, text string) {
 		fmt.Fprintf(w, "  %s\t%s: %s\n", label, oneLine(strings.TrimSpace(kind+" "+name)), oneLine(text))

@@ -290,7 +290,7 @@ func TestTraps_ARollbackNamesTheDataThatItLeaves(t *testing.T) {
 	db.TaskTemplate.Placement = nil
 	w.release(db)
 	w.runHere("s_db")
-	warnsOf(t, fmt.Sprint(w.request("rollback", api.RollbackRequest{To: 1}).Warnings), "the service no longer sees it")
+	warnsOf(t, fmt.Sprint(w.request("rollback", api.RollbackRequest{To: 1}).Warnings), "stays behind")
 }
 
 func TestTraps_AnUpdateKnowsWhatTheImageDeclares(t *testing.T) {

@@ -178,7 +178,7 @@ func (p *planner) changes(step *object.ReleaseStep, live *swarm.Service) []api.S
 	case len(changes) == 0 && isPaused:
 		// Sending the same spec again resumes a paused update. That is safe, because the updater stops no working task
 		// while the new ones fail.
-		return []api.StackChange{{Field: "Update", From: "paused", To: "resumes"}}
+		return []api.StackChange{{Field: "Update", From: "paused", To: "goes on"}}
 	}
 	return changes
 }

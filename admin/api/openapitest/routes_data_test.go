@@ -153,7 +153,7 @@ func dataRoutes() map[string]route {
 
 		// The swarm and its backups
 		"GET /skep/format": {
-			summary: "Show the format levels of the swarm and its nodes",
+			summary: "Show the format level (the version of the stored state) of the swarm, and the level that each node supports",
 			returns: jsonOf[object.FormatStatus](),
 		},
 		"POST /skep/format/raise": {summary: "Raise the swarm's format level to this manager's"},

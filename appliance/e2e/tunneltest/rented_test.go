@@ -31,7 +31,7 @@ func TestHomeWorker_ReachesManagersWithPrivateAddresses(t *testing.T) {
 	w1.Shell(t, "nft 'add table ip closed; add chain ip closed out { type filter hook output priority 0; }; "+
 		"add rule ip closed out ip daddr != "+m1.Public().String()+" udp dport 4789 drop'")
 	m1.AwaitNamed(t, "(?s)w1.*reaches the manager m2 only through another manager")
-	r.await("NEEDS ACTION +worker w1: its tasks keep running", func() string { return r.skep("status --if-lost m1") })
+	r.await("WAITS FOR YOU +worker w1: its tasks keep running", func() string { return r.skep("status --if-lost m1") })
 	w1.Shell(t, "nft delete table ip closed")
 
 	t.Log("it reboots, and finds a new leader")

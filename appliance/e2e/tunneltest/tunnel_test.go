@@ -73,7 +73,7 @@ func TestHiddenWorkers_TakePartFully(t *testing.T) {
 	t.Log("the home's router drops large packets")
 	must(t, errors.Join(w1.DoInNetwork(segmentEarly), r.manager.DoInNetwork(segmentEarly)))
 	home.DropUDP(t, 1280)
-	r.awaitCheck(`m1 +w1 [^\n]*yes, fragmented.*w1 +m1 [^\n]*yes, fragmented`)
+	r.awaitCheck(`m1 +w1 [^\n]*yes, in parts.*w1 +m1 [^\n]*yes, in parts`)
 	r.awaitTraffic(w1, w2)
 
 	t.Log("and then all of UDP")

@@ -23,7 +23,8 @@ func (st *Store) Warnings() []string {
 	}
 	var list []string
 	for _, d := range entries {
-		list = append(list, fmt.Sprintf("container %.12s is lost: its record cannot be read. Its files are kept in %s; delete that directory when you no longer need them",
+		// The key of this problem is made from the sentence, so it must not change.
+		list = append(list, fmt.Sprintf("container %.12s is lost: its record cannot be read. Its files are kept in %s; delete that directory when nobody needs them",
 			d.Name(), filepath.Join(st.damagedDir(), d.Name())))
 	}
 	return list
