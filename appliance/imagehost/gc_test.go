@@ -99,7 +99,7 @@ func TestSpares_CountSharedLayersOnceAndAskAgain(t *testing.T) {
 	for _, spare := range spares {
 		got += fmt.Sprintf("%s %d %v; ", spare.Name, spare.Size, spare.Drop(t.Context()))
 	}
-	if got += strings.Join(s.removed, " "); got != "older 1 <nil>; newer 2 it is needed; ended 103 <nil>; older task ended" {
+	if got += strings.Join(s.removed, " "); got != "older 1 <nil>; newer 2 the data is still needed; ended 103 <nil>; older task ended" {
 		t.Error(got)
 	}
 }

@@ -30,7 +30,7 @@ func TestNewNotifier_ChecksARequestWithoutRepeatingIt(t *testing.T) {
 		{req: api.NewNotifier{URL: "https://ntfy.sh/"}, fails: "needs a topic"},
 		{req: api.NewNotifier{URL: "ntfy.sh/sesame"}, fails: "invalid URL"},
 		{req: api.NewNotifier{URL: "https://a:sesame/%zz"}, fails: "invalid URL"},
-		{req: api.NewNotifier{URL: hook, Name: hook}, fails: "invalid name"},
+		{req: api.NewNotifier{URL: hook, Name: hook}, fails: "invalid notifier name"},
 		{req: api.NewNotifier{URL: hook, Format: hook}, fails: "unknown format"},
 		{req: api.NewNotifier{URL: hook, Format: "json", Template: "{}"}, fails: "either"},
 		{req: api.NewNotifier{URL: hook, Template: `{{.Text`}, fails: "unclosed action"},

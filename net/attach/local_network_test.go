@@ -67,7 +67,7 @@ func TestDefine_SaysWhatIsWrong(t *testing.T) {
 	for _, tt := range [][2]string{
 		{`"Name":"old"`, "network with name old already exists"},
 		{`"Name":"container:x"`, "invalid network name"},
-		{`"Scope":"swarm"`, "only overlay networks"},
+		{`"Scope":"swarm"`, "use the scope local"},
 		{`"EnableIPv4":false`, "IPv4 or IPv6 must be enabled"},
 		{`"Driver":"macvlan"`, "--opt parent="},
 		{`"ConfigFrom":{"Network":"old"}`, `configuration network "old" not found`},

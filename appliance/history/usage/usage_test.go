@@ -473,7 +473,7 @@ func TestAPI_RefusesWhatItCannotServe(t *testing.T) {
 		"step=1m&since=" + ago(30):             "the limit is 1450",
 		"step=1m&since=" + ago(72) + "&until=" + ago(71): "last two days",
 		"top=0":                            "must be from 1 to",
-		"top=1000&since=" + ago(300):       "want 1 to 33",
+		"top=1000&since=" + ago(300):       "must be from 1 to 33",
 		"name=" + strings.Repeat("x", 256): "longer than 255",
 		"node=other":                       "not a manager",
 		"since=" + ago(337):                "",

@@ -33,7 +33,7 @@ func TestPlan_GivesEachTaskTheAddressThatItsServiceAsksFor(t *testing.T) {
 	askFor(t, s, "10.9.0.3")
 	newTask(t, s, "late")
 	plan(t, s)
-	if got := showTask(t, s, "late"); !strings.Contains(got, "10.9.0.3: service web has it") {
+	if got := showTask(t, s, "late"); !strings.Contains(got, "10.9.0.3: service web already has that address") {
 		t.Errorf("with the virtual address: %s", got)
 	}
 }

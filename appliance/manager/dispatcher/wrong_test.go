@@ -49,7 +49,7 @@ func wrongs() map[string][]wrong {
 		{"a manager that is nowhere", `manager \"r1\" cannot be reached at \"moon\"`, wire.Describe{Replica: &wire.Replica{RaftID: "r1", Addr: "moon"}}},
 		{"a manager without a name", "cannot be reached", wire.Describe{Replica: &wire.Replica{Addr: "10.0.0.1:2377"}}},
 		{"another manager", "Raft ID r2, which belongs to another node", wire.Describe{Replica: &wire.Replica{RaftID: "r2", Addr: "10.0.0.1:2377"}}},
-		{"a data path to everybody", `data path \"224.0.0.1\"`, wire.Describe{DataPath: "224.0.0.1"}},
+		{"a data path to everybody", `data path address \"224.0.0.1\"`, wire.Describe{DataPath: "224.0.0.1"}},
 		{"a long boot", "", wire.Describe{Boot: strings.Repeat("b", 1<<17)}},
 	} {
 		nodes = append(nodes, wrong{d.what, wire.Message{Describe: &d.Describe}, d.told})
