@@ -54,7 +54,7 @@ func TestEncode_RefusesWhatCannotBeApplied(t *testing.T) {
 		{long("1", 65537), "service long1 cannot be stored: more than 65536 entries in one list"},
 		{latin, "secret latin cannot be stored: text that is not UTF-8"},
 		{heavy("1", store.MaxCommand-1200), ""},
-		{heavy("1", store.MaxCommand-800), "secret heavy1 cannot be stored: it takes "},
+		{heavy("1", store.MaxCommand-800), "secret heavy1 cannot be stored: it has "},
 		{&object.Task{ID: "\xff"}, "task ? cannot be stored: text that is not UTF-8"},
 	} {
 		tx := store.Begin(store.New().Snapshot())
@@ -76,7 +76,7 @@ func TestEncode_RefusesWhatCannotBeApplied(t *testing.T) {
 	tx := store.Begin(store.New().Snapshot())
 	tx.Create(heavy("1", store.MaxCommand/2))
 	tx.Create(heavy("2", store.MaxCommand/2+1))
-	if _, err := tx.Encode(time.Unix(1, 0)); !errdefs.IsInvalidArgument(err) || !strings.HasPrefix(err.Error(), "secret heavy2 cannot be stored: the change takes ") {
+	if _, err := tx.Encode(time.Unix(1, 0)); !errdefs.IsInvalidArgument(err) || !strings.HasPrefix(err.Error(), "secret heavy2 cannot be stored: the change has ") {
 		t.Errorf("two that are too large together: %v", err)
 	}
 }

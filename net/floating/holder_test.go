@@ -215,7 +215,7 @@ func TestHolder_NeverTouchesAnOwnAddress(t *testing.T) {
 	inBothFamilies(t, func(r *rig) {
 		h, _ := r.run()
 		h.Set(map[netip.Addr]uint64{r.own: 1})
-		r.await("the trouble is reported", func() bool { return strings.Contains(h.Troubles()[r.own], "own address on cable1") })
+		r.await("the trouble is reported", func() bool { return strings.Contains(h.Troubles()[r.own], "own address on interface cable1") })
 		h.Set(nil)
 		r.await("the trouble has ended", func() bool { return len(h.Troubles()) == 0 })
 		if c, err := r.cards().For(r.floats); err != nil || !slices.Contains(c.Own, r.own) {

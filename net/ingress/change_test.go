@@ -270,7 +270,7 @@ func TestMesh_Conflicts(t *testing.T) {
 		}
 		return strings.Join(out, "\n")
 	}
-	want := "s: publish port 8080/sctp: only tcp and udp\nzzz: port 8080/udp is published by service service-8080"
+	want := "s: publish port 8080/sctp: only tcp and udp are supported\nzzz: port 8080/udp is published by service service-8080"
 	if got := reasons(); got != want+"\nservice-8080: Bind for 0.0.0.0:8080 failed: port is already allocated" {
 		t.Errorf("conflicts:\n%s", got)
 	}

@@ -24,9 +24,9 @@ func TestKeystore_DistinguishesALostKeyFromALock(t *testing.T) {
 		damage func(kek string)
 		want   string
 	}{
-		{"missing", func(kek string) { _ = os.Remove(kek) }, "/kek is missing"},
-		{"empty", func(kek string) { write(kek, nil) }, "/kek is damaged: it has 0 bytes and not 32"},
-		{"another", func(kek string) { write(kek, seal.NewSecret()) }, "/kek does not open "},
+		{"missing", func(kek string) { _ = os.Remove(kek) }, "DIR/kek is missing"},
+		{"empty", func(kek string) { write(kek, nil) }, "DIR/kek is damaged: it has 0 bytes and not 32"},
+		{"another", func(kek string) { write(kek, seal.NewSecret()) }, "the key in DIR/kek does not decrypt "},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			dir := t.TempDir()
@@ -39,7 +39,7 @@ func TestKeystore_DistinguishesALostKeyFromALock(t *testing.T) {
 			tt.damage(kek)
 			_, err = identity.Open(dir)
 			lost, ok := errors.AsType[*identity.LostKeyError](err)
-			if !errors.Is(err, identity.ErrLocked) || !ok || !strings.HasPrefix(lost.Reason, dir+tt.want) {
+			if !errors.Is(err, identity.ErrLocked) || !ok || !strings.HasPrefix(lost.Reason, strings.ReplaceAll(tt.want, "DIR", dir)) {
 				t.Errorf("got %v", err)
 			}
 			write(kek, good)
