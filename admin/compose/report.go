@@ -55,7 +55,7 @@ func (r *report) rejectInProject(at keyPath, why string) {
 }
 
 // reject reports an unsupported key as an error, in both kinds of stacks.
-func (r *report) reject(at keyPath, why string) { r.fail(at, "this setting is not supported: %s", why) }
+func (r *report) reject(at keyPath, why string) { r.fail(at, "cannot deploy this setting: %s", why) }
 
 // scalarText returns a value as a string. It reports an error if the value is a list or a mapping.
 func (r *report) scalarText(v any, at keyPath) string {

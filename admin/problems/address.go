@@ -37,7 +37,7 @@ func (a *Address) routerAdvice() []string {
 	if !a.isRouters() {
 		return nil
 	}
-	return []string{fmt.Sprintf("if this node's router is no longer at %s, run here: skep swarm readdress --advertise-addr NEW; and on the other nodes: skep swarm readdress --manager NEW", a.Advertised)}
+	return []string{fmt.Sprintf("if the public address of this node's NAT router is no longer %s, run here: skep swarm readdress --advertise-addr NEW; and on the other nodes: skep swarm readdress --manager NEW", a.Advertised)}
 }
 
 // address finds a node whose address is gone.

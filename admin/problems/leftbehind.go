@@ -65,7 +65,7 @@ func leftBehind(f Facts) (all []Problem) {
 			stays = "a placement constraint keeps the task off " + name(old)
 		}
 		if to := node(v.To.Node); to >= 0 && v.Before != "" && f.Nodes[to].Spec.Labels[label] != v.Before {
-			stays = fmt.Sprintf("the task has returned to the volume that it had on %s; what it wrote in between is on %s", now, name(old))
+			stays = fmt.Sprintf("the task has returned to the volume that it had on %s; the data that it wrote while it ran on another node is on %s", now, name(old))
 		}
 		if stays != "" {
 			p.Details = []string{

@@ -52,7 +52,7 @@ func TestFind_SuspectsNewAddressesBeforeLostManagers(t *testing.T) {
 			f.Stale = true
 			f.Nodes = append(f.Nodes, swarm.Node{ID: "m", ManagerStatus: &swarm.ManagerStatus{}})
 		},
-		"if this node's router is no longer at 203.0.113.7": func(f *problems.Facts) {
+		"if the public address of this node's NAT router is no longer 203.0.113.7": func(f *problems.Facts) {
 			f.Machine.Address = &problems.Address{Advertised: netip.MustParseAddr("203.0.113.7"), Fixed: true, Other: netip.MustParseAddr("192.168.1.9")}
 			f.Nodes = append(f.Nodes, swarm.Node{ID: "w", Status: swarm.NodeStatus{State: swarm.NodeStateDown}})
 		},

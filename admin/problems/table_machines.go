@@ -157,7 +157,7 @@ var machineGroups = []group{
 		{
 			Kind: ManagerUnreached, Severity: Warning, Subject: OfNode,
 			Sentence: "this node cannot reach the manager %s, and will be cut off if that manager becomes the leader",
-			Meaning:  "A node can reach only [some of the managers](wireguard.md#managers-with-private-addresses).",
+			Meaning:  "A node [cannot connect to one of the managers](wireguard.md#managers-with-private-addresses), and will be cut off if that manager becomes the leader.",
 		},
 		{
 			Kind: ClockSkew, Severity: Warning, Subject: OfNode,

@@ -151,7 +151,7 @@ func (v *View) begin(p *Networks) error {
 	case p.Complete:
 		d.view.Hosts, d.view.Networks, d.hosts = map[string]Host{}, map[string]*NetworkMembers{}, true
 	case !v.begun:
-		return errors.New("the first network update is not a complete set")
+		return errors.New("the leader's first network update is not a complete set of networks, but a list of changes")
 	case p.Version <= v.now.Version:
 		return fmt.Errorf("network update %d is out of order after update %d", p.Version, v.now.Version)
 	default:

@@ -53,7 +53,7 @@ func (d ReplicaDir) Restore(ctx context.Context, note []byte, to string, o Resto
 	}
 	found, err := Measure(ctx, to)
 	if want := r.state.Contents.Files; err == nil && found.Files != want {
-		return fmt.Errorf("%w: the earlier state had %d files, and %d were found: something has changed the files in %s", ErrRecordDamaged, want, found.Files, d)
+		return fmt.Errorf("%w: this snapshot of the volume had %d files, and %d were found: something has changed the files in %s", ErrRecordDamaged, want, found.Files, d)
 	}
 	return err
 }

@@ -94,7 +94,7 @@ func (f filler) take(ctx context.Context, v *volume) error {
 // applyFirstEdits writes the checkout's edits over a fresh copy of the node's folder, which itself keeps the former files.
 func (f filler) applyFirstEdits(ctx context.Context, v *volume, isCopied bool) error {
 	if len(v.firstEdits) > 0 && !isCopied { // the volume has other files than those that were compared
-		fmt.Fprintf(f.out.Err(), "Volume %s already had data, so your changes were not applied: deploy again\n", v.Name)
+		fmt.Fprintf(f.out.Err(), "Volume %s already had data, so your changes were not applied: deploy again to compare your directory with that data and upload the changed files\n", v.Name)
 		return nil
 	}
 	if len(v.firstEdits) == 0 {

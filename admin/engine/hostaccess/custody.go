@@ -164,7 +164,7 @@ func CheckNewTarget(s *store.Snapshot, name, stack string) error {
 		mayBeOperators := !sameStack && !reachesHost(s, svc.Spec)
 		if mayBeOperators {
 			return httpapi.Invalid("service %s has read secret %s, so it cannot be a backup target, whose password decrypts the swarm's keys. "+
-				"Create a new secret with a different password. If you trust the service, remove the secret from it, and add it again afterwards", svc.Spec.Name, name)
+				"Create a new secret with a different password. If you trust the service, remove the secret from it, set the backup target, and then add the secret again", svc.Spec.Name, name)
 		}
 	}
 	return nil
