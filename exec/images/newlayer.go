@@ -57,15 +57,20 @@ func (w *Workspace) AddLayer(ctx context.Context, write func(io.Writer) error) (
 	buffered := bufio.NewWriterSize(w.s.Meter(ctx).Before(blob), layerBuffer)
 	m := &layerMeter{limits: w.s.config.Limits, compressed: content.Counter{W: buffered}}
 	z := gzip.NewWriter(&m.compressed)
-	staged, err := w.stage(ctx, func(unpack io.Writer) error { return write(io.MultiWriter(m, z, unpack)) })
+	diffID := digest.SHA256.Digester()
+	early := startEarlyUnpack(ctx, w.s.layers)
+	err = write(io.MultiWriter(m, z, diffID.Hash(), early))
+	staged := early.finish(err)
 	if err != nil {
 		return Layer{}, err
 	}
-	defer staged.Close()
+	if staged != nil {
+		defer staged.Close()
+	}
 	if err = errors.Join(z.Close(), buffered.Flush()); err != nil {
 		return Layer{}, err
 	}
-	l := Layer{staged.DiffID, ocispec.Descriptor{MediaType: ocispec.MediaTypeImageLayerGzip, Digest: blob.Digest(), Size: m.compressed.N}}
+	l := Layer{diffID.Digest(), ocispec.Descriptor{MediaType: ocispec.MediaTypeImageLayerGzip, Digest: blob.Digest(), Size: m.compressed.N}}
 	if !w.Hold(l) {
 		_, _, err = blob.Commit()
 	}
@@ -75,31 +80,10 @@ func (w *Workspace) AddLayer(ctx context.Context, write func(io.Writer) error) (
 	if err != nil {
 		return Layer{}, err
 	}
-	return l, staged.Commit(ctx, l.Blob.Digest)
-}
-
-// stage unpacks a tar while write is writing it. Both take about as long, so that halves the time of a large layer.
-func (w *Workspace) stage(ctx context.Context, write func(io.Writer) error) (*layers.Staged, error) {
-	var staged *layers.Staged
-	unpacked := make(chan error)
-	reader, writer := io.Pipe()
-	go func() {
-		var err error
-		staged, err = w.s.layers.Stage(ctx, reader)
-		_ = reader.CloseWithError(err) // makes write fail
-		unpacked <- err
-	}()
-	buffered := bufio.NewWriterSize(writer, layerBuffer)
-	writeErr := write(buffered)
-	if writeErr == nil {
-		writeErr = buffered.Flush()
+	if staged == nil {
+		return l, w.s.UnpackBlob(ctx, l.DiffID, l.Blob, nil)
 	}
-	_ = writer.CloseWithError(writeErr) // makes Stage fail, so nothing is staged after an error
-	unpackErr := <-unpacked
-	if writeErr != nil && !errors.Is(writeErr, unpackErr) { // the write has failed first
-		return nil, writeErr
-	}
-	return staged, unpackErr
+	return l, staged.Commit(ctx, l.DiffID, l.Blob.Digest)
 }
 
 // uncompressed stores the plain tar of a layer as a blob.

@@ -3,6 +3,7 @@ package images_test
 import (
 	"errors"
 	"io"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -11,7 +12,7 @@ import (
 	"skep/exec/layers"
 )
 
-func TestAddLayer_ReportsTheSideThatFailsAndLeavesNothing(t *testing.T) {
+func TestAddLayer_ReportsTheSideThatFailsAndLeavesNoTemporaryFiles(t *testing.T) {
 	large := file{name: "large", body: strings.Repeat("x", 4<<20)} // more than all buffers between the two sides hold
 	errSource := errors.New("the source has failed")
 	for name, tt := range map[string]struct {
@@ -33,7 +34,7 @@ func TestAddLayer_ReportsTheSideThatFailsAndLeavesNothing(t *testing.T) {
 			if !errors.Is(err, tt.want) {
 				t.Errorf("got %v, want %v", err, tt.want)
 			}
-			n.empty(t)
+			n.tidy(t)
 		})
 	}
 }
@@ -49,6 +50,27 @@ func TestAddLayer_StoresATarTwiceThatBeginsLikeBzip2(t *testing.T) {
 			return err
 		})
 		if err != nil || l.DiffID != digest.FromBytes(plain) || !w.Hold(l) {
+			t.Fatalf("%+v, %v", l, err)
+		}
+		n.tidy(t)
+	}
+}
+
+func TestAddLayer_DoesNotUnpackALargeLayerThatTheStoreHas(t *testing.T) {
+	n := open(t)
+	w := n.Workspace()
+	defer w.Close()
+	plain := tarOf(t, file{name: "large", body: strings.Repeat("x", 80<<20)})
+	for range 2 {
+		l, err := w.AddLayer(t.Context(), func(to io.Writer) error {
+			_, err := to.Write(plain)
+			copies, _ := filepath.Glob(filepath.Join(n.dir, "tmp/layers/*/large"))
+			if len(copies) > 0 {
+				t.Errorf("it is unpacked before its digest is known: %s", copies)
+			}
+			return err
+		})
+		if err != nil || !w.Hold(l) {
 			t.Fatalf("%+v, %v", l, err)
 		}
 		n.tidy(t)

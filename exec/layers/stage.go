@@ -13,8 +13,6 @@ import (
 // Staged is a layer that is unpacked, but not yet part of the store. A build uses it to unpack a layer while it is still
 // writing the tar, and so does not know the layer's digest yet.
 type Staged struct {
-	DiffID digest.Digest
-
 	store *Store
 	root  string
 	info  Info
@@ -28,7 +26,7 @@ func (s *Store) Stage(ctx context.Context, tar io.Reader) (*Staged, error) {
 	}
 	staged := &Staged{store: s, root: root}
 	if err = os.Chmod(root, 0o755); err == nil {
-		staged.info, staged.DiffID, err = s.unpack(ctx, root, tar, uncompressed)
+		staged.info, err = s.unpack(ctx, root, tar, uncompressed, nil)
 	}
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("unpack layer: %w", err), staged.Close())
@@ -36,10 +34,11 @@ func (s *Store) Stage(ctx context.Context, tar io.Reader) (*Staged, error) {
 	return staged, nil
 }
 
-// Commit adds the layer to the store, unless the store has it already. blob is recorded as the layer's blob.
-func (l *Staged) Commit(ctx context.Context, blob digest.Digest) error {
+// Commit adds the layer to the store, unless the store has it already. diffID is the digest of the tar, and blob is
+// recorded as the layer's blob.
+func (l *Staged) Commit(ctx context.Context, diffID, blob digest.Digest) error {
 	l.info.Blob = blob
-	return l.store.Make(ctx, l.DiffID, func(root string) (Info, error) {
+	return l.store.Make(ctx, diffID, func(root string) (Info, error) {
 		if err := os.Remove(root); err != nil { // os.Rename does not replace a directory, even an empty one
 			return Info{}, err
 		}

@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"hash"
 	"io"
-
-	"github.com/opencontainers/go-digest"
 )
 
 // Read-ahead between decompression with hashing and the creation of files.
@@ -141,11 +139,6 @@ func (s *stream) failed() error {
 	default:
 		return nil
 	}
-}
-
-// digest returns the digest of the whole content. It is valid after EOF.
-func (s *stream) digest() digest.Digest {
-	return digest.NewDigest(digest.SHA256, s.hash)
 }
 
 // Close ends the pump and waits for it.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"hash"
 	"io"
 	"os"
 	"runtime"
@@ -24,9 +25,10 @@ func (s *Store) Unpack(ctx context.Context, diffID, blob digest.Digest, open fun
 		if err != nil {
 			return Info{}, err
 		}
-		info, got, err := s.unpack(ctx, root, src, Decompress)
-		if err == nil && got != diffID {
-			err = refuse("its content has the digest %s", got)
+		content := digest.SHA256.Digester()
+		info, err := s.unpack(ctx, root, src, Decompress, content.Hash())
+		if err == nil && content.Digest() != diffID {
+			err = refuse("its content has the digest %s", content.Digest())
 		}
 		info.Blob = blob
 		if err = errors.Join(err, src.Close()); err != nil {
@@ -36,11 +38,11 @@ func (s *Store) Unpack(ctx context.Context, diffID, blob digest.Digest, open fun
 	})
 }
 
-// unpack writes the files of a tar to root, and returns the digest of the uncompressed tar.
-func (s *Store) unpack(ctx context.Context, root string, src io.Reader, decode decoder) (Info, digest.Digest, error) {
+// unpack writes the files of a tar to root, and the uncompressed tar to h, which may be nil.
+func (s *Store) unpack(ctx context.Context, root string, src io.Reader, decode decoder, h hash.Hash) (Info, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	st := newStream(ctx, src, decode, s.limits, digest.SHA256.Hash(), s.Room.Meter(ctx, s.dir))
+	st := newStream(ctx, src, decode, s.limits, h, s.Room.Meter(ctx, s.dir))
 	defer st.Close()
 
 	p := &policy{limits: s.limits}
@@ -53,15 +55,15 @@ func (s *Store) unpack(ctx context.Context, root string, src io.Reader, decode d
 	})
 	if err != nil {
 		if cause := st.failed(); cause != nil {
-			return Info{}, "", cause
+			return Info{}, cause
 		}
-		return Info{}, "", explain(err)
+		return Info{}, explain(err)
 	}
 	// The digest includes the padding after the archive.
 	if _, err := io.Copy(io.Discard, st); err != nil {
-		return Info{}, "", err
+		return Info{}, err
 	}
-	return Info{Size: p.bytes, Disk: p.disk, Implied: p.impliedDirs()}, st.digest(), nil
+	return Info{Size: p.bytes, Disk: p.disk, Implied: p.impliedDirs()}, nil
 }
 
 // inRoot runs f in a thread of its own whose root is dir. The kernel resolves
