@@ -93,7 +93,7 @@ func actions() map[string]string {
 		"/skep/node-file":              "read or change node files",
 		"/skep/notifiers":              "see or change notifications",
 		"/skep/os":                     "manage a node's operating system",
-		"/skep/problems":               "accept problems",
+		"/skep/problems":               "acknowledge problems",
 		"/skep/readdress":              "change a manager's address",
 		"/skep/restore":                "restore a swarm",
 		"/skep/revocations":            "list or revoke users",

@@ -206,7 +206,7 @@ func (o *credentialsOptions) check() error {
 	}
 	switch {
 	case !slices.Contains([]string{"admin", "operator", "viewer"}, o.role):
-		return fmt.Errorf("--role: %q; want admin, operator or viewer", o.role)
+		return fmt.Errorf("invalid --role %q: expected admin, operator or viewer", o.role)
 	case o.expiry < time.Hour:
 		return fmt.Errorf("--expiry: %s is too short; want at least 1h", o.expiry)
 	case strings.ContainsFunc(o.user, func(r rune) bool { return r < ' ' || r == 0x7f }) || len(o.user) > 64:

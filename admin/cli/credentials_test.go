@@ -74,7 +74,7 @@ func TestCredentials_TouchNothingOfOthers(t *testing.T) {
 		{"half", missing + " is missing: restore the file, or remove " + filepath.Dir(missing) + " to start over with new CAs"},
 		{"a/b", `context name "a/b" is invalid`},
 		{"new --host 10.0.0.256", `--host: "10.0.0.256"; want an address or a name`},
-		{"new --role root", `--role: "root"; want admin, operator or viewer`},
+		{"new --role root", `invalid --role "root": expected admin, operator or viewer`},
 		{"new --expiry 1m", "--expiry: 1m0s is too short; want at least 1h"},
 		{"new --output " + dir + "/x", "--output: the address of a manager is not known yet; specify it with --host"},
 	} {

@@ -3,6 +3,8 @@ package problems
 import (
 	"testing"
 
+	"github.com/moby/moby/api/types/swarm"
+
 	"skep/pki/backup"
 )
 
@@ -14,6 +16,15 @@ func TestRehearsal_IsNamedInPlaceOfTheBackupsThatItLeavesOut(t *testing.T) {
 		}
 		if kinds[Rehearsal] != rehearsing || kinds[SwarmBackupOverdue] == rehearsing {
 			t.Errorf("in a rehearsal %t: got %v", rehearsing, kinds)
+		}
+	}
+}
+
+func TestRehearsal_GivesNoAdviceForTheNodesOfTheRealSwarm(t *testing.T) {
+	down := swarm.Node{ID: "id1", Status: swarm.NodeStatus{State: swarm.NodeStateDown}}
+	for _, rehearsing := range []bool{false, true} {
+		if p := absent(Facts{Machine: Machine{Rehearsal: rehearsing}}, down); (p.Hint == "") != rehearsing {
+			t.Errorf("in a rehearsal %t: the hint is %q", rehearsing, p.Hint)
 		}
 	}
 }

@@ -171,6 +171,8 @@ func absent(f Facts, n swarm.Node) Problem {
 		OnNode(name(n)).
 		WithHint(absentHint(f, n))
 	switch {
+	case f.Machine.Rehearsal: // the node is still running in the real swarm, and needs nothing
+		return p.WithHint("")
 	case Unconfirmed(n):
 		p.Details = []string{"the states of its tasks are unknown"}
 	case n.Status.State == swarm.NodeStateDown && object.NodeReasonOf(n.Status) == object.NodeNotRestored:

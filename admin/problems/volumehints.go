@@ -127,5 +127,9 @@ func copySize(c *api.VolumeCopy) string {
 }
 
 func sized(files, bytes int64) string {
-	return fmt.Sprintf(" (%d files, %s)", files, units.HumanSizeWithPrecision(float64(bytes), 3))
+	noun := "files"
+	if files == 1 {
+		noun = "file"
+	}
+	return fmt.Sprintf(" (%d %s, %s)", files, noun, units.HumanSizeWithPrecision(float64(bytes), 3))
 }

@@ -85,7 +85,7 @@ func (d *declaration) share(e *Edit, c Claim) error {
 		eitherAllows := weAllow || theyAllow
 		isExcluded := usesPartners && !eitherAllows
 		if isNewWriter && isExcluded {
-			return refuse("services %s and %s would both write to volume %s, and no Compose file mounts it in both: remove %[1]s, as 'stack deploy --prune' does, "+
+			return refuse("services %s and %s would both write to volume %s, and no Compose file mounts it in both: if %[2]s replaces %[1]s, remove %[1]s, as 'stack deploy --prune' does, "+
 				"or run 'skep volume update %[3]s -o shared=true' if the programs can safely share their files", o.Service.Spec.Name, c.Service.Spec.Name, c.Name)
 		}
 	}

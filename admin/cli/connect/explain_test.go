@@ -26,7 +26,7 @@ func TestHint_NamesTheNextCommand(t *testing.T) {
 		{failure{host: host, context: "x", unreachable: true, signedBySwarm: true, expired: "It has ended.", text: "remote error: tls:"}, "It has ended."},
 		{failure{host: host, context: "x", unreachable: true, signedBySwarm: true, text: "certificate signed by unknown authority"}, "credentials add-nodes"},
 		{failure{host: host, context: "x", unreachable: true, silent: true, others: []string{"tcp://10.0.0.2:2376"}}, "ufw allow 2376/tcp"},
-		{failure{host: "tcp://203.0.113.1:2376", unreachable: true, others: []string{host, "tcp://203.0.113.2:2376"}}, "are tcp://203.0.113.2:2376. For"},
+		{failure{host: "tcp://203.0.113.1:2376", unreachable: true, others: []string{host, "tcp://203.0.113.2:2376"}}, "are tcp://203.0.113.2:2376. To use one of them"},
 		{failure{host: "tcp://203.0.113.1:2376", unreachable: true, others: []string{host}}, "-H tcp://ADDRESS:2376"},
 		{failure{host: host, context: "x", unreachable: true, signedBySwarm: true, text: "remote error: tls: expired certificate"}, "clock"},
 		{failure{host: host, context: "x", unreachable: true, text: "x509: certificate has expired or is not yet valid"}, "clock"},

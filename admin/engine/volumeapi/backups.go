@@ -62,7 +62,7 @@ func targetOf(ctx context.Context, s *store.Snapshot, name, from string) (string
 		from = cmp.Or(from, v.Target)
 	}
 	if from == "" {
-		return "", conflict("the swarm has no volume %s with a backup target: specify the target's secret with --from", name)
+		return "", conflict("the swarm has no volume %s, or it has no backup target: specify the target's secret with --from", name)
 	}
 	if err := volumes.CheckName(name); err != nil {
 		return "", err

@@ -189,12 +189,12 @@ func changesBetween(was, s *object.Service) string {
 		}
 	}
 	note(fmt.Sprintf("image %s, was %s", imageName(b.Image), imageName(a.Image)), a.Image, b.Image)
-	note("other command", slices.Concat(a.Command, a.Args), slices.Concat(b.Command, b.Args))
-	note("other environment", a.Env, b.Env)
-	note("other mounts", a.Mounts, b.Mounts)
-	note("other secrets or configs", object.PayloadIDs(a), object.PayloadIDs(b))
-	note("other constraints", constraintsOf(was), constraintsOf(s))
-	note("other resource limits", limitsOf(was), limitsOf(s))
+	note("command changed", slices.Concat(a.Command, a.Args), slices.Concat(b.Command, b.Args))
+	note("environment changed", a.Env, b.Env)
+	note("mounts changed", a.Mounts, b.Mounts)
+	note("secrets or configs changed", object.PayloadIDs(a), object.PayloadIDs(b))
+	note("constraints changed", constraintsOf(was), constraintsOf(s))
+	note("resource limits changed", limitsOf(was), limitsOf(s))
 	return strings.Join(changes, "; ")
 }
 

@@ -87,7 +87,7 @@ func TestSwarm_ShowsUpdatesWithTheirResult(t *testing.T) {
 			s.UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStateRollbackCompleted, CompletedAt: new(time.Now())}
 		})
 		m.expect(everything(), "service web was created with image app:1$",
-			`updated \(image app:2, was app:1; other environment\): a task has failed$`, `rolled back \(image app:1, .*completed after 10s$`)
+			`updated \(image app:2, was app:1; environment changed\): a task has failed$`, `rolled back \(image app:1, .*completed after 10s$`)
 	})
 }
 

@@ -94,7 +94,7 @@ func TestMake_ChoosesTheDataThatIsInUse(t *testing.T) {
 
 func TestMake_RefusesByName(t *testing.T) {
 	for want, change := range map[string]func(*Input){
-		"volume pg is on a (50B), b (50B): choose": func(in *Input) { addTask(in, "db", "id-b") },
+		"volume pg is on a (50B), b (50B): each node has its own data, so choose": func(in *Input) { addTask(in, "db", "id-b") },
 		"with --volume pg=NODE":                    func(in *Input) { in.Docker.Tasks = nil },
 		"the volume is in use on a":                func(in *Input) { in.Homes = map[string]string{"pg": "b"} },
 		"has no such node":                         func(in *Input) { in.Homes = map[string]string{"pg": "c"} },
