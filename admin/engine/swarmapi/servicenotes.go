@@ -40,11 +40,11 @@ func publishedAs(s *store.Snapshot, o *object.Service) *serviceNotes {
 	notes.Dormant = DormantLabels(o, rev)
 	bound := httproute.Bindings(s, o)
 	if len(bound) > 0 {
-		notes.Addresses = fmt.Sprintf("these ports are published only on the listed addresses: %v", bound)
+		notes.Addresses = fmt.Sprintf("these ports answer at no other address: %v", bound)
 	}
 	onSomeNodes := httproute.RelayedWithoutIPv4(s, o) && hasNodeWithoutIPv4(s)
 	if httproute.Relayed(s, o) || onSomeNodes || slices.ContainsFunc(bound, func(b labelspec.Binding) bool { return b.Address.Is6() }) {
-		notes.IPv6 = "relayed: the service sees IPv6 clients with a source address in 169.254.64.0/22"
+		notes.IPv6 = "relayed: for clients on IPv6 the service sees an address in 169.254.64.0/22"
 	}
 	if notes == (serviceNotes{}) {
 		return nil

@@ -312,7 +312,8 @@ func readIntended(t *testing.T, commit string) (all intendedDifferences) {
 				t.Fatalf("differences.txt: %q: want RELEASES | COMMAND | REGEXP, below a comment with the reason", line)
 			}
 			if fields[0] == "all" || slices.Contains(strings.Fields(fields[0]), commit) {
-				all = append(all, &intendedDifference{command: fields[1], pattern: regexp.MustCompile(fields[2])})
+				pattern, isOptional := strings.CutPrefix(fields[2], "? ")
+				all = append(all, &intendedDifference{command: fields[1], pattern: regexp.MustCompile(pattern), seen: isOptional})
 			}
 		}
 	}

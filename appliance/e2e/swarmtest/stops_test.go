@@ -20,7 +20,7 @@ func TestStops_KeepAnObjectOfEveryKind(t *testing.T) {
 	n := swarm.Node(t, "m1")
 	skep := n.CLI(t, binary)
 	everyKind := func(what string) (string, error) {
-		c := exec.CommandContext(t.Context(), "sh", "e2e/nodetest/everykind.sh", what, binary)
+		c := exec.CommandContext(t.Context(), "sh", "../nodetest/everykind.sh", what, binary)
 		c.Env = skep.Command().Env
 		out, err := c.CombinedOutput()
 		return string(out), err
