@@ -36,7 +36,7 @@ func exitToSupervisor(cause error, key seal.Secret) error {
 		}
 	}
 	if errors.Is(cause, nodefile.ErrRestart) {
-		return restartExit{}
+		return restartError{}
 	}
 	return cause
 }

@@ -110,12 +110,12 @@ func locateNodeFile(path string) (s *nodefile.Store, run string, err error) {
 	return &nodefile.Store{Path: path, Name: path, History: filepath.Join(dir, "node-file")}, filepath.Join(dir, "run", "trial"), nil
 }
 
-// restartExit is the error with which the node exits to ask the OS image's init process for a planned restart. It has
+// restartError is the error with which the node exits to ask the OS image's init process for a planned restart. It has
 // an exit status and no message.
-type restartExit struct{}
+type restartError struct{}
 
-func (restartExit) Error() string   { return "" }
-func (restartExit) ExitStatus() int { return initctl.RestartStatus }
+func (restartError) Error() string   { return "" }
+func (restartError) ExitStatus() int { return initctl.RestartStatus }
 
 func levelOf(c *config.Config) *slog.LevelVar {
 	level := new(slog.LevelVar)

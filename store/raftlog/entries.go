@@ -68,14 +68,14 @@ func (l *Log) StoreLogs(logs []*raft.Log) error {
 		b := l.bounds
 		if b.empty() {
 			if end := l.noted(notedKey); logs[0].Index > end+1 {
-				return fmt.Errorf("Raft log entry %d cannot follow a snapshot at index %d", logs[0].Index, end)
+				return fmt.Errorf("the Raft log entry %d cannot follow a snapshot at index %d", logs[0].Index, end)
 			}
 			b = bounds{logs[0].Index, logs[0].Index - 1}
 		}
 		sealed := make([]*raft.Log, 0, len(logs)+1)
 		for _, log := range logs {
 			if log.Index != b.Last+1 {
-				return fmt.Errorf("Raft log entry %d cannot follow entry %d", log.Index, b.Last)
+				return fmt.Errorf("the Raft log entry %d cannot follow entry %d", log.Index, b.Last)
 			}
 			b.Last = log.Index
 			l.keepReserve(len(log.Data))

@@ -144,7 +144,7 @@ func (s *swarms) copyNetwork(ctx context.Context, n network.Network) error {
 	}
 	if i := slices.IndexFunc(list.Items, func(o network.Summary) bool { return o.Name == n.Name }); i >= 0 {
 		if !standsIn(list.Items[i].Network, n) {
-			return errors.New("Skep already has a different network with that name: remove that network")
+			return errors.New("a different network with that name already exists in Skep: remove that network")
 		}
 		return nil
 	}

@@ -177,10 +177,10 @@ func (c *cluster) ask(ctx context.Context, host string, machines []*machine) (cl
 		}
 		// This has been tried a moment ago, and another attempt would be another login.
 		if m.server != nil && m.server.survey != nil && !m.server.survey.is("binary") {
-			return nil, swarm.Info{LocalNodeState: swarm.LocalNodeStateInactive}, errors.New("Skep is not installed")
+			return nil, swarm.Info{LocalNodeState: swarm.LocalNodeStateInactive}, errors.New("the machine does not have Skep installed")
 		}
 		if m.facts.isUninspected && !m.server.survey.is("running") {
-			return nil, swarm.Info{}, errors.New("Skep is stopped: run 'systemctl start skep' there")
+			return nil, swarm.Info{}, errors.New("the Skep service is stopped: run 'systemctl start skep' there")
 		}
 		return nil, swarm.Info{}, errors.New("the node does not respond")
 	}
