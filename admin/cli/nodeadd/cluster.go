@@ -180,7 +180,7 @@ func (c *cluster) ask(ctx context.Context, host string, machines []*machine) (cl
 			return nil, swarm.Info{LocalNodeState: swarm.LocalNodeStateInactive}, errors.New("the machine does not have Skep installed")
 		}
 		if m.facts.isUninspected && !m.server.survey.is("running") {
-			return nil, swarm.Info{}, errors.New("the Skep service is stopped: run 'systemctl start skep' there")
+			return nil, swarm.Info{}, errors.New("on that machine, Skep is stopped: run 'systemctl start skep' there")
 		}
 		return nil, swarm.Info{}, errors.New("the node does not respond")
 	}
