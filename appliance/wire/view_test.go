@@ -130,7 +130,7 @@ func TestView_RefusesWhatNoManagerSays(t *testing.T) {
 		parts []*wire.Networks
 		want  string
 	}{
-		{"changes first", []*wire.Networks{change(7)}, "the first network update is not a complete set"},
+		{"changes first", []*wire.Networks{change(7)}, "the leader's first network update is not a complete set"},
 		{"changes of the past", []*wire.Networks{whole, change(7)}, "update 7 is out of order after update 7"},
 		{"a torn set", []*wire.Networks{part, change(7)}, "is incomplete"},
 		{"two versions in a set", []*wire.Networks{part, complete(8)}, "is incomplete"},

@@ -87,7 +87,7 @@ func ofContainers() []metric {
 		},
 		{
 			name: "rebuild by buildx", method: "one of 10,000 files has changed, which one `COPY` takes; median of seven",
-			value: "Rebuild s-skep", unit: "s", peer: "dockerd 26.1", peerValue: "Rebuild s-dockerd", ratio: atMost(1),
+			value: "Rebuild s-skep", unit: "s", peer: "dockerd 26.1", peerValue: "Rebuild s-dockerd", ratio: atMost(0.5), why: whyRebuild,
 		},
 		{name: "build step", method: "ten `RUN touch`, without the cache", value: "Build/run s/step", unit: "s", figure: atMost(0.2)},
 		{name: "memory of a shim", method: "proportional set size, among 250", value: "FullNode shim-KiB", unit: "KiB", figure: atMost(200)},

@@ -18,6 +18,10 @@ func ofProxy() []metric {
 		m.value, m.peer, m.peerValue = "Proxy/skep "+unit, "Traefik", "Proxy/traefik "+unit
 		all = append(all, m)
 		m.method, m.peer, m.peerValue, m.ratio = "the same", "nginx", "Proxy/nginx "+unit, target{}
+		if unit == "kept/s" {
+			m.ratio = atLeast(0.9)
+			m.why = whyNginx
+		}
 		all = append(all, m)
 	}
 	all = append(all, metric{

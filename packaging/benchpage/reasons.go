@@ -8,6 +8,9 @@ const (
 		"with their mounts, cgroups and namespaces in the kernel."
 	whyPull = "In a profile by `perf`, containerd's unpacker took 60 % of the node's processor time, mostly in system calls for each file, and decompression with hashing 31 % beside it. " +
 		"Skep then waits until the layer is on the disk. Timed alone, `tar -xz` and `sync` of the same files take 0.8 of Skep's time, and 0.33 of dockerd's."
+	whyRebuild = "The node reads all files twice, for the cache key and for the new layer, and creates them all again, because the layer is new. The first pass cannot overlap with the others."
+	whyNginx   = "In a profile by `perf`, system calls took 40 % of the proxy's processor time, and the rest was spread over net/http's server, TLS and the scheduler. " +
+		"Garbage collection took under 2 %. Coming closer would take an HTTP server of our own."
 	whyFollower = "A follower asks the leader twice for a write, once to read and once to commit, and then waits to hear of the commit. " +
 		"The rows of a read show what one such request costs, over HTTP/2 and TLS. Here all three managers share the same cores."
 	whyRemote = "The way to a remote task has VXLAN and two more bridges, which the further hop lacks: the plain overlay shows what they cost without any NAT. " +
