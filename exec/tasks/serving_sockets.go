@@ -105,8 +105,16 @@ func ReadSockets(pid int) (all Sockets, err error) {
 		a, _ := netip.AddrFromSlice(ip)
 		all = append(all, ServedPort{Number: uint16(port), UDP: udp, Address: a.Unmap()})
 	}
-	//nolint:staticcheck // netlink, which procfs recommends instead, would have to enter the namespace
-	for _, table := range []func() (procfs.NetTCP, error){proc.NetTCP, proc.NetTCP6} {
+	// To list a TCP table, even an empty one, the kernel walks a hash table of the whole machine. That takes milliseconds,
+	// while the counters of a namespace are cheap.
+	var tcpTables []func() (procfs.NetTCP, error)
+	if mayHaveSockets(proc.NetSockstat, "TCP") {
+		tcpTables = append(tcpTables, proc.NetTCP) //nolint:staticcheck // netlink, which procfs recommends instead, would have to enter the namespace
+	}
+	if mayHaveSockets(proc.NetSockstat6, "TCP6") {
+		tcpTables = append(tcpTables, proc.NetTCP6) //nolint:staticcheck // as above
+	}
+	for _, table := range tcpTables {
 		sockets, tableErr := table()
 		err = errors.Join(err, unlessMissing(tableErr))
 		for _, s := range sockets {
@@ -123,6 +131,16 @@ func ReadSockets(pid int) (all Sockets, err error) {
 		}
 	}
 	return all, err
+}
+
+// mayHaveSockets reports false only if the counters show that a protocol has no listening or connected socket.
+func mayHaveSockets(counters func() (*procfs.NetSockstat, error), protocol string) bool {
+	stat, err := counters()
+	if err != nil {
+		return true
+	}
+	isUnused := func(p procfs.NetSockstatProtocol) bool { return p.Protocol == protocol && p.InUse == 0 }
+	return !slices.ContainsFunc(stat.Protocols, isUnused)
 }
 
 // tcpSockets returns the TCP sockets in the network namespace of a process, or none if it has ended.
