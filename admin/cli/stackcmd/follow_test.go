@@ -65,3 +65,20 @@ func TestPrintHistory_HasImagesAndCommits(t *testing.T) {
 		t.Errorf("printed %q, %v", got, err)
 	}
 }
+
+func TestPrintHistory_DoesNotOfferARollbackThatHasJustFailed(t *testing.T) {
+	for name, c := range map[string]struct {
+		last   api.Release
+		offers bool
+	}{
+		"a failed deploy":       {last: api.Release{Number: 4, Outcome: object.Failed}, offers: true},
+		"a successful rollback": {last: api.Release{Number: 4, Origin: 2, Outcome: object.Succeeded}, offers: true},
+		"a failed rollback":     {last: api.Release{Number: 4, Origin: 1, Outcome: object.Failed}},
+	} {
+		var out strings.Builder
+		err := printHistory(&out, "s", api.History{Releases: []api.Release{c.last}, Previous: 1}, time.Time{})
+		if err != nil || strings.Contains(out.String(), "skep stack rollback s") != c.offers {
+			t.Errorf("%s: printed %q, %v", name, out.String(), err)
+		}
+	}
+}

@@ -105,7 +105,8 @@ func printHistory(w io.Writer, stack string, history api.History, now time.Time)
 	if len(lost) > 0 {
 		fmt.Fprintf(w, "\nCannot roll back to release %s: an image was deleted or is unreachable.\n", strings.Join(lost, ", "))
 	}
-	if history.Previous != 0 && !slices.Contains(lost, fmt.Sprint(history.Previous)) {
+	rollbackFailed := last.Origin != 0 && last.Outcome == object.Failed // another one would only repeat it
+	if history.Previous != 0 && !rollbackFailed && !slices.Contains(lost, fmt.Sprint(history.Previous)) {
 		fmt.Fprintf(w, "\nTo return to release %d, run 'skep stack rollback %s'.\n", history.Previous, stack)
 	}
 	return nil
