@@ -11,6 +11,8 @@ import (
 type Wait struct {
 	// For is the service that they wait for, and Why follows "which". Both may be empty.
 	For, Why string
+	// Missing is set if no service has the name For.
+	Missing bool
 	// Since is when the first task, drain or pre-deploy command began to wait; zero if none does.
 	Since time.Time
 	// Held counts the tasks that wait.
@@ -34,9 +36,13 @@ func waiting(s swarm.Service, w Wait, now time.Time) []Problem {
 	case w.Pending != "":
 		return []Problem{New(PreDeployPending, name).WithSince(w.Since).WithDetails(w.Pending).WithHint("skep service ps --no-trunc " + name)}
 	default:
+		look := "skep service ps --no-trunc " + w.For
+		if w.Missing {
+			look = "skep service ls"
+		}
 		return []Problem{New(TasksWait, name, w.For).WithSince(w.Since).
 			WithDetails(w.For + " " + w.Why).
-			WithHint(fmt.Sprintf("skep service ps --no-trunc %s  # to start without it: skep service update --label-rm skep.after %s", w.For, name))}
+			WithHint(fmt.Sprintf("%s  # to start without %s: skep service update --label-rm skep.after %s", look, w.For, name))}
 	}
 }
 

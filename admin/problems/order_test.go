@@ -1,6 +1,7 @@
 package problems
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -23,6 +24,18 @@ func TestServices_ReportAWaitOnceItLasts(t *testing.T) {
 		}
 		if got != want {
 			t.Errorf("%+v: got %q, want %q", w, got, want)
+		}
+	}
+}
+
+func TestWaiting_DoesNotListTheTasksOfAMissingService(t *testing.T) {
+	now := time.Unix(1e9, 0)
+	var s swarm.Service
+	s.Spec.Name = "web"
+	for missing, want := range map[bool]string{false: "skep service ps --no-trunc db  #", true: "skep service ls  #"} {
+		got := waiting(s, Wait{For: "db", Missing: missing, Since: now.Add(-time.Minute)}, now)
+		if len(got) != 1 || !strings.HasPrefix(got[0].Hint, want) {
+			t.Errorf("got %+v, want the hint %q", got, want)
 		}
 	}
 }

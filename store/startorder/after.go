@@ -15,6 +15,8 @@ import (
 type Wait struct {
 	// For is the name of the other service. Why follows "which".
 	For, Why string
+	// Missing is set if no service has that name.
+	Missing bool
 }
 
 // String returns the words that a waiting task shows.
@@ -37,7 +39,7 @@ func Waiting(snap *store.Snapshot, svc *object.Service) (w Wait, waits bool) {
 	}
 	for _, name := range svc.Order.After {
 		other := resolve(svc, name, Draft{State: snap}.named)
-		next := Wait{For: name, Why: "does not exist"}
+		next := Wait{For: name, Why: "does not exist", Missing: true}
 		if other != nil {
 			next = Wait{For: other.Spec.Name, Why: unmet(snap, other, !onlyStarted(svc, name))}
 		}

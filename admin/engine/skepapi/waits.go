@@ -17,7 +17,7 @@ func addWait(f *problems.Facts, s *store.Snapshot, o *object.Service) {
 	if !waits && !o.AwaitsPreDeploy() {
 		return
 	}
-	w := problems.Wait{For: after.For, Why: after.Why, Failed: o.Order.Run.Error}
+	w := problems.Wait{For: after.For, Why: after.Why, Missing: after.Missing, Failed: o.Order.Run.Error}
 	held, since := heldTasks(s, o)
 	if waits || o.ClearedVersion().Index == 0 {
 		w.Held = held
