@@ -432,3 +432,33 @@ func TestPeerRoutes_AreTheTableInReview(t *testing.T) {
 		t.Errorf("got %s", strings.Join(got, " "))
 	}
 }
+
+func TestRemote_ATasksShortNameWorksOnItsOwnNode(t *testing.T) {
+	p := newPair(t)
+	for _, verb := range []string{"stop", "restart", "kill", "pause", "unpause"} {
+		status, text := p.near.call(t, "POST /containers/web.1/"+verb, "")
+		if status != 404 || !strings.Contains(text, "on node w1") || !strings.Contains(text, p.name) {
+			t.Errorf("%s from another node: %d %s", verb, status, text)
+		}
+	}
+
+	task := &object.Task{ID: ident.NewID(), ServiceID: p.task.ServiceID, Slot: 2, NodeID: p.members.Info(t.Context()).NodeID, DesiredState: swarm.TaskStateRunning}
+	box := p.startOn(t, p.near, "web.2."+task.ID, nil, "sleep")
+	task.Status = swarm.TaskStatus{State: swarm.TaskStateRunning, ContainerStatus: &swarm.ContainerStatus{ContainerID: box.id}}
+	p.members.store.Write(t, func(tx *store.Tx) { tx.Create(task) })
+	p.startOn(t, p.near, "web.1", nil, "sleep")
+	for _, c := range []struct {
+		request string
+		status  int
+	}{
+		{"POST /containers/web.1/kill", 204}, // a container's own name comes first
+		{"POST /containers/web/kill", 404},
+		{"POST /containers/web.3/kill", 404},
+		{"DELETE /containers/web.2?force=1", 404},
+		{"POST /containers/web.2/kill", 204},
+	} {
+		if status, text := p.near.call(t, c.request, ""); status != c.status {
+			t.Errorf("%s: %d %s", c.request, status, text)
+		}
+	}
+}

@@ -9,19 +9,20 @@ import (
 )
 
 func (a *ContainerAPI) containerRoutes() []admin.Route {
+	here := a.Locator.OnThisNode
 	return slices.Concat([]admin.Route{
 		a.Router.Read("GET /containers/json", a.containerList),
 		a.Router.Read("GET /containers/{id}/logs", a.logsOnItsNode),
 		a.Router.Write(admin.Operator, "POST /containers/create", a.containerCreate),
 		a.Router.Write(admin.Operator, "POST /containers/prune", a.containerPrune),
 		a.Router.Write(admin.Operator, "POST /containers/{id}/start", verb(a.containerStart)),
-		a.Router.Write(admin.Operator, "POST /containers/{id}/stop", verb(a.containerStop)),
-		a.Router.Write(admin.Operator, "POST /containers/{id}/restart", verb(a.containerRestart)),
-		a.Router.Write(admin.Operator, "POST /containers/{id}/kill", verb(a.containerKill)),
-		a.Router.Write(admin.Operator, "POST /containers/{id}/pause", verb(a.containerPause)),
-		a.Router.Write(admin.Operator, "POST /containers/{id}/unpause", verb(a.containerUnpause)),
+		a.Router.Write(admin.Operator, "POST /containers/{id}/stop", here(verb(a.containerStop))),
+		a.Router.Write(admin.Operator, "POST /containers/{id}/restart", here(verb(a.containerRestart))),
+		a.Router.Write(admin.Operator, "POST /containers/{id}/kill", here(verb(a.containerKill))),
+		a.Router.Write(admin.Operator, "POST /containers/{id}/pause", here(verb(a.containerPause))),
+		a.Router.Write(admin.Operator, "POST /containers/{id}/unpause", here(verb(a.containerUnpause))),
 		a.Router.Write(admin.Operator, "POST /containers/{id}/rename", verb(a.containerRename)),
-		a.Router.Write(admin.Operator, "POST /containers/{id}/update", a.containerUpdate),
+		a.Router.Write(admin.Operator, "POST /containers/{id}/update", here(a.containerUpdate)),
 		httpapi.Stream(a.Router.Write(admin.Admin, "GET /containers/{id}/attach/ws", a.containerAttachWebsocket)),
 		a.Router.Write(admin.Operator, "DELETE /containers/{id}", verb(a.containerRemove)),
 		a.Router.Write(admin.Operator, "DELETE /containers/{id}/{alias}", a.linkRemove),

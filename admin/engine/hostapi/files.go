@@ -29,8 +29,8 @@ type Files interface {
 // like exec, and reading them is audited, too.
 func (a *ContainerAPI) fileRoutes() []admin.Route {
 	return []admin.Route{
-		a.Router.Read("GET /containers/{id}/changes", a.containerChanges),
-		a.Router.Write(admin.Admin, "GET /containers/{id}/export", a.containerExport),
+		a.Router.Read("GET /containers/{id}/changes", a.Locator.OnThisNode(a.containerChanges)),
+		a.Router.Write(admin.Admin, "GET /containers/{id}/export", a.Locator.OnThisNode(a.containerExport)),
 	}
 }
 

@@ -1,6 +1,7 @@
 package remote
 
 import (
+	"cmp"
 	"context"
 	"net/http"
 	"strings"
@@ -54,6 +55,36 @@ func (l *Locator) OnItsNode(pattern string, h httpapi.Handler) httpapi.Handler {
 		forward = l.Nodes.forwardStream
 	}
 	return func(w http.ResponseWriter, r *http.Request) error { return l.route(w, r, locate, h, forward) }
+}
+
+// OnThisNode wraps the handler of a route that is never forwarded, so that it accepts a name such as web.1 for a task of
+// this node. For a task of another node, the error says where to run the command. A service's name is not accepted,
+// because a command that stops a container must not choose one of several.
+func (l *Locator) OnThisNode(h httpapi.Handler) httpapi.Handler {
+	return func(w http.ResponseWriter, r *http.Request) error {
+		ctx, ref := r.Context(), r.PathValue("id")
+		s, err := l.Swarm.Replica()
+		if err != nil {
+			return h(w, r) // only managers know the tasks
+		}
+		t, _ := taskByName(s, ref, false) // without a task, h reports that there is no such container
+		if t == nil {
+			return h(w, r)
+		}
+		if _, err = l.Containers.Inspect(ctx, ref, false); !errdefs.IsNotFound(err) {
+			return h(w, r) // a container has that very name
+		}
+		if t.NodeID != l.Swarm.Info(ctx).NodeID {
+			node := t.NodeID
+			if n, ok := s.Nodes.Get(node); ok {
+				node = cmp.Or(n.Description.Hostname, node)
+			}
+			return errkind.Errorf(errdefs.ErrNotFound, "No such container: %s is on node %s, and this command works only there: run it on that node with the name %s",
+				ref, node, swarmstate.TaskName(s, t))
+		}
+		r.SetPathValue("id", t.Status.ContainerStatus.ContainerID)
+		return h(w, r)
+	}
 }
 
 // route calls here or there, depending on where the container is.
