@@ -2,6 +2,7 @@ package nodefile_test
 
 import (
 	"errors"
+	"os"
 	"strings"
 	"testing"
 	"time"
@@ -159,5 +160,20 @@ func TestChange_NeedsForceIfTheNextBootWouldFail(t *testing.T) {
 		r.fails(err, "it would lose a disk")
 		c.Force = true
 		r.apply(c)
+	})
+}
+
+func TestChange_SaysHowToUploadAMissingFile(t *testing.T) {
+	with(t, first, func(r *rig) {
+		change := r.text("os: {update_key: DIR/update.pub}\n")
+		_, err := os.Stat(r.path("update.pub"))
+		r.set(faults{check: err})
+		_, err = r.post(change)
+		r.fails(err, "add '--file update.pub'")
+
+		r.set(faults{check: errors.New("no such card")})
+		if _, err = r.post(change); err == nil || strings.Contains(err.Error(), "--file") {
+			t.Errorf("a refusal for another reason: %v", err)
+		}
 	})
 }

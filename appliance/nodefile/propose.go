@@ -6,7 +6,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"maps"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -47,7 +50,7 @@ func (f *File) propose(ctx context.Context, c api.NodeFileChange, by string) (ap
 		p.Changes = append(p.Changes, api.KeyChange{Key: "settings that failed at the last start", Effect: api.EffectRestart})
 	}
 	if err = f.check(ctx, c, d, t.config()); err != nil {
-		err = invalid("%s", t.explain(err))
+		err = invalid("%s%s", t.explain(err), uploadAdvice(c, t.config(), err))
 	}
 	sameText := bytes.Equal(d.text, d.former) && bytes.Equal(d.text, f.text)
 	changesNothing := len(p.Changes)+len(d.files) == 0 && sameText
@@ -88,6 +91,21 @@ func (f *File) check(ctx context.Context, c api.NodeFileChange, d draft, to *con
 		return errors.Join(fragment, cannot)
 	}
 	return errors.Join(fragment, f.node.CheckBoot(to))
+}
+
+// uploadAdvice returns a line for each file that the refusal of a change names, and that the node does not have.
+func uploadAdvice(c api.NodeFileChange, to *config.Config, refusal error) (advice string) {
+	if c.Rollback != nil { // it has no --file
+		return ""
+	}
+	for _, path := range to.Files() {
+		_, err := os.Stat(path)
+		isImage := slices.Contains(to.Images.Preload, path) // too large to upload
+		if errors.Is(err, fs.ErrNotExist) && !isImage && strings.Contains(refusal.Error(), path) {
+			advice += fmt.Sprintf("\nThe node does not have %s. To upload it from this machine, add '--file %s'.", path, filepath.Base(path))
+		}
+	}
+	return advice
 }
 
 // begin makes [File.Run] start a trial.
