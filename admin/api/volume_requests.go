@@ -103,6 +103,9 @@ type RestoreRequest struct {
 	ThisVolumeOnly bool `json:",omitempty"`
 	// Together also restores the volumes that are backed up with this one, from the same instant.
 	Together bool `json:",omitempty"`
+	// Separately has the volumes that the client restores one after the other, by name. Each has the ID of the backup
+	// that was restored, or "" if none was yet. It affects only the notes of the reply.
+	Separately map[string]string `json:",omitempty"`
 	// DryRun only resolves the request.
 	DryRun bool
 }

@@ -102,6 +102,30 @@ func TestRule_ARestorePicksBackupsThatBelongTogether(t *testing.T) {
 	}
 }
 
+func TestVolumeRestore_DoesNotWarnOfAVolumeThatWasRestoredToTheSameInstant(t *testing.T) {
+	w := newVolumeSwarm(t)
+	w.target("offsite", "right", "")
+	w.put(withMounts("db", 1, swarmMount("pg", "backup=offsite"), swarmMount("wal", "backup=offsite")), "")
+	w.settle("pg", "wrk1id")
+	w.settle("wal", "wrk1id")
+	pg, wal := w.record("pg").ID, w.record("wal").ID
+	w.backupsOf = map[string][]object.Backup{
+		"pg":  {{ID: "pg2", Series: pg, Taken: 2}},
+		"wal": {{ID: "wal1", Series: wal, Taken: 1}, {ID: "wal2", Series: wal, Taken: 2}},
+	}
+	for separately, want := range map[string]struct{ warning, advice bool }{
+		`{}`:             {warning: true, advice: true},
+		`{"wal":""}`:     {warning: true},
+		`{"wal":"wal1"}`: {warning: true},
+		`{"wal":"wal2"}`: {},
+	} {
+		answer := w.wouldRestore(`,"Separately":`+separately, "pg2")
+		if strings.Contains(answer, "may be inconsistent") != want.warning || strings.Contains(answer, "--together") != want.advice {
+			t.Errorf("%s: got %s", separately, answer)
+		}
+	}
+}
+
 func TestVolumeRestore_LoadsADumpWithTheVolumesCommand(t *testing.T) {
 	w := withBackups(t, "dump=pg_dumpall")
 	w.backups = []object.Backup{{ID: "aa11", Series: w.record("pg").ID, Dump: true}}

@@ -45,8 +45,12 @@ func RestoreAll(ctx context.Context, docker command.Cli, s backup.Summary) (outc
 		c.say("Waiting %v for the other former managers, which may have newer data. To bring one back, make it leave the swarm and join again.", formerWait)
 		_ = pace.Pause(ctx, formerWait) // the requests that follow fail with ctx
 	}
+	backups := map[string]string{}
 	for _, name := range s.Volumes {
-		o, err := c.bringBack(ctx, name, s.Rehearsal, began)
+		backups[name] = ""
+	}
+	for _, name := range s.Volumes {
+		o, err := c.bringBack(ctx, name, s.Rehearsal, began, backups)
 		if err != nil {
 			o = backup.Outcome{Failed: true, Detail: strings.TrimPrefix(err.Error(), "Error response from daemon: "), Command: "skep volume restore " + name}
 		}
@@ -57,8 +61,9 @@ func RestoreAll(ctx context.Context, docker command.Cli, s backup.Summary) (outc
 	return outcomes
 }
 
-// bringBack restores one volume from its backup, unless a node still has data that may be newer.
-func (c commands) bringBack(ctx context.Context, name string, rehearsal bool, began time.Time) (backup.Outcome, error) {
+// bringBack restores one volume from its backup, unless a node still has data that may be newer. It records the
+// backup's ID in backups, which is [api.RestoreRequest.Separately].
+func (c commands) bringBack(ctx context.Context, name string, rehearsal bool, began time.Time, backups map[string]string) (backup.Outcome, error) {
 	if !rehearsal {
 		v, err := c.settled(ctx, name, began)
 		switch standby := v.Newest(); {
@@ -84,7 +89,10 @@ func (c commands) bringBack(ctx context.Context, name string, rehearsal bool, be
 		return c.restoreAside(ctx, name, err)
 	}
 	if err == nil {
-		err = c.runRestore(ctx, name, api.RestoreRequest{Snapshot: plan.Backup.ID}, true)
+		err = c.runRestore(ctx, name, api.RestoreRequest{Snapshot: plan.Backup.ID, Separately: backups}, true)
+	}
+	if err == nil {
+		backups[name] = plan.Backup.ID
 	}
 	if err == nil && plan.Backup.Dump && plan.Command == "" {
 		return backup.Outcome{

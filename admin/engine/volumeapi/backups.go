@@ -224,11 +224,12 @@ func (a *API) resolveRestore(ctx context.Context, q restoration) (reply api.Volu
 			changed = append(changed, c.volume)
 		}
 	}
+	changed = append(changed, restoredAt(b, others, q.Separately)...)
 	if reply.Replaces && !b.Dump { // a dump has a rule of its own for the other volumes
 		reply.Notes = untouchedNotes(volumes.Untouched(s, changed...))
 	}
 	if !q.Together && q.As == "" && !b.Dump {
-		reply.Notes = append(reply.Notes, companionNotes(reply.Volume, b, others)...)
+		reply.Notes = append(reply.Notes, companionNotes(reply.Volume, b, others, q.Separately)...)
 	}
 	for _, newer := range passedOver {
 		if newer.Flaw != "" {

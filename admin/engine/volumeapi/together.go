@@ -106,13 +106,25 @@ func addCompanions(reply *api.VolumeRestore, target string, b object.Backup, oth
 	return from, nil
 }
 
-// companionNotes tell a user who restores only the backup b of a volume how to get the other volumes to its instant.
-// They name the whole command, because 'skep restore --volumes' prints them, too.
-func companionNotes(volume string, b object.Backup, others []companion) (notes []string) {
+// restoredAt returns the companions that the client has already restored to the instant of b.
+func restoredAt(b object.Backup, others []companion, separately map[string]string) (restored []*object.Volume) {
 	for _, c := range others {
+		if match := c.at(b); match != nil && match.ID == separately[c.name] {
+			restored = append(restored, c.volume)
+		}
+	}
+	return restored
+}
+
+// companionNotes tell a user who restores only the backup b of a volume how to get the other volumes to its instant.
+// A client that restores those separately needs no such advice.
+func companionNotes(volume string, b object.Backup, others []companion, separately map[string]string) (notes []string) {
+	for _, c := range others {
+		_, isPlanned := separately[c.name]
 		switch match := c.at(b); {
 		case c.err != nil:
 			notes = append(notes, fmt.Sprintf("The backups of volume %s could not be compared with this one: %v.", c.name, c.err))
+		case match != nil && isPlanned:
 		case match != nil:
 			notes = append(notes, fmt.Sprintf("Backup %.8s of volume %s is from the same point in time. Unless you restore that backup separately, use 'skep volume restore --together %s' to restore both volumes at once.",
 				match.ID, c.name, volume))
