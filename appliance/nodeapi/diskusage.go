@@ -29,6 +29,8 @@ const (
 	statesPart     = "earlier states of volumes"
 )
 
+const temporaryPart = "temporary files of unfinished builds and pulls"
+
 // DiskSurvey finds out what uses the disks of the data directory.
 type DiskSurvey struct {
 	DataDir string
@@ -59,7 +61,7 @@ func (s DiskSurvey) All(ctx context.Context) (all []api.DiskUsage, _ error) {
 		}
 		seen = append(seen, space)
 		disk := api.DiskUsage{Path: dir, Size: space.Size, Free: space.Free, Reserve: space.Reserve()}
-		if disk.Parts, err = s.parts(ctx, space); err != nil {
+		if disk.Parts, err = s.parts(ctx, space, partOf); err != nil {
 			return nil, err
 		}
 		freeable, _ := s.Room.Freeable(ctx, dir) // without a leader no image is spare
@@ -76,12 +78,28 @@ func (s DiskSurvey) All(ctx context.Context) (all []api.DiskUsage, _ error) {
 	return all, nil
 }
 
-// Explain returns a sentence with the largest parts of the disk of dir, or "" if that takes long.
-func (s DiskSurvey) Explain(ctx context.Context, dir string) string {
+// Explain returns a sentence with the largest parts of the disk of dir, or "" if that takes long. The operation
+// that has failed has not deleted its temporary files yet, so these are counted separately. They include the files of
+// container, which is the ID of a build step's container, or "".
+func (s DiskSurvey) Explain(ctx context.Context, dir, container string) string {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
 	space, _ := room.Measure(dir)
-	parts, err := s.parts(ctx, space)
+	parts, err := s.parts(ctx, space, func(top, path string) string {
+		below, _, _ := strings.Cut(path, "/")
+		isUnfinished := (top == "images" || top == "build") && below == "tmp"
+		if isUnfinished || top == "containers" && below == container {
+			return temporaryPart
+		}
+		return partOf(top, path)
+	})
+	var temporary string
+	if i := slices.IndexFunc(parts, func(p api.DiskPart) bool { return p.What == temporaryPart }); i >= 0 {
+		if parts[i].Size >= units.MB { // otherwise these are only empty directories
+			temporary = ", not counting " + units.HumanSize(float64(parts[i].Size)) + " of " + temporaryPart
+		}
+		parts = slices.Delete(parts, i, i+1)
+	}
 	if err != nil || len(parts) == 0 {
 		return ""
 	}
@@ -89,7 +107,7 @@ func (s DiskSurvey) Explain(ctx context.Context, dir string) string {
 	for _, p := range parts[:min(len(parts), 3)] {
 		largest = append(largest, units.HumanSize(float64(p.Size))+" of "+p.What)
 	}
-	return "The disk has " + strings.Join(largest, ", ") + ". "
+	return "The disk has " + strings.Join(largest, ", ") + temporary + ". "
 }
 
 // largestLogs returns a text such as ", 78MB from web, 2MB from db". It leaves out those below a megabyte.
@@ -152,7 +170,7 @@ func partOfVolumes(path string) string {
 }
 
 // parts counts the blocks of the data directory's files on one disk, the largest part first.
-func (s DiskSurvey) parts(ctx context.Context, disk room.Space) (parts []api.DiskPart, _ error) {
+func (s DiskSurvey) parts(ctx context.Context, disk room.Space, classify func(top, path string) string) (parts []api.DiskPart, _ error) {
 	tops, err := os.ReadDir(s.DataDir)
 	if err != nil {
 		return nil, err
@@ -164,7 +182,7 @@ func (s DiskSurvey) parts(ctx context.Context, disk room.Space) (parts []api.Dis
 			continue
 		}
 		err = walkBlocks(ctx, root, func(path string, bytes int64) {
-			sizes[partOf(top.Name(), path)] += bytes
+			sizes[classify(top.Name(), path)] += bytes
 			outside -= bytes
 		})
 		if err != nil {

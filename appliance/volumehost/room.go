@@ -70,7 +70,7 @@ func (d *disk) explained(ctx context.Context, err error) error {
 	if _, isShort := errors.AsType[treesync.ShortageError](err); !isShort {
 		return err
 	}
-	return fmt.Errorf("%w. %s", err, d.owner.Advice(ctx, d.volumes.Dir()))
+	return fmt.Errorf("%w. %s", err, d.owner.Advice(ctx, d.volumes.Dir(), ""))
 }
 
 // roomForUser guards the disk while data is built that a user has asked for. No state gives way: if the data does not

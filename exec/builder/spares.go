@@ -126,7 +126,7 @@ func (j *job) followWithinRoom(ctx context.Context, id string) (code int, err er
 	if j.mounts.mayEmpty() {
 		upTo = room.PulledImage // the dearer kinds cannot be had again
 	}
-	err = j.cfg.Room.Guard(ctx, j.cfg.Dir, upTo, pause, func(ctx context.Context) (err error) {
+	err = j.cfg.Room.Guard(ctx, j.cfg.Dir, id, upTo, pause, func(ctx context.Context) (err error) {
 		code, err = j.follow(ctx, id)
 		return err
 	})

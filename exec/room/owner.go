@@ -30,8 +30,8 @@ type Source struct {
 
 // Owner deletes the spare data of one node. A nil Owner has none, and guards nothing.
 type Owner struct {
-	// Explain, unless it is nil, says what uses the disk of a directory.
-	Explain func(ctx context.Context, dir string) string
+	// Explain, unless it is nil, says what uses the disk of a directory. container is as for [Owner.Advice].
+	Explain func(ctx context.Context, dir, container string) string
 	// OnDelete, unless it is nil, is told of each spare that was deleted for lack of space. It must not block.
 	OnDelete func(dir string, s Spare)
 

@@ -55,7 +55,7 @@ func (o *Owner) lack(dir string, written, more int64) (d Demand, lacks bool) {
 }
 
 // insist returns nil once a demand is met, or else the error for the user.
-func (o *Owner) insist(ctx context.Context, dir string, d Demand) error {
+func (o *Owner) insist(ctx context.Context, dir, container string, d Demand) error {
 	if o.Make(ctx, dir, d) || ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
@@ -66,7 +66,7 @@ func (o *Owner) insist(ctx context.Context, dir string, d Demand) error {
 	}
 	kind := errors.Join(errdefs.ErrResourceExhausted, syscall.ENOSPC)
 	return errkind.Errorf(kind, "no space left on the node's disk: %s, %s are reserved for the tasks, and at least %s more are needed. %s",
-		left, units.HumanSize(float64(space.Reserve())), units.HumanSize(float64(d.Free-space.usable())), o.Advice(ctx, dir))
+		left, units.HumanSize(float64(space.Reserve())), units.HumanSize(float64(d.Free-space.usable())), o.Advice(ctx, dir, container))
 }
 
 // IsLow reports whether a usual image might not fit on the disk of dir, even in the place of the spares. was is the
@@ -83,8 +83,9 @@ func (o *Owner) IsLow(dir string, was bool) bool {
 	return lacking > 0 && lacking > o.LastKnown(dir)
 }
 
-// Advice says what uses the disk of dir, for the end of an error.
-func (o *Owner) Advice(ctx context.Context, dir string) string {
+// Advice says what uses the disk of dir, for the end of an error. container is the ID of a container that is removed
+// because of the error, or "".
+func (o *Owner) Advice(ctx context.Context, dir, container string) string {
 	const command = "Run 'skep system df' on that node for details, including how much 'skep image prune --all' would free"
 	space, _ := Measure(dir)
 	isUrgent := space.Free < space.Floor()/2 // the failed writer's files must go at once
@@ -92,7 +93,7 @@ func (o *Owner) Advice(ctx context.Context, dir string) string {
 	if !canExplain || isUrgent {
 		return command
 	}
-	return o.Explain(ctx, dir) + command
+	return o.Explain(ctx, dir, container) + command
 }
 
 // Meter announces a write of so many bytes. It fails if that would take the reserve. It is safe for concurrent use.
@@ -107,7 +108,7 @@ func (o *Owner) Meter(ctx context.Context, dir string) Meter {
 		defer mu.Unlock()
 		if o != nil && written+bytes > granted {
 			if d, lacks := o.lack(dir, written, bytes); lacks {
-				if err := o.insist(ctx, dir, d); err != nil {
+				if err := o.insist(ctx, dir, "", d); err != nil {
 					return err
 				}
 			}
@@ -128,10 +129,10 @@ func (m Meter) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// Guard calls run, whose writes are not announced. When they reach the reserve, it calls pause with true, deletes
-// spares up to a kind, and calls pause with false. If that was not enough, it cancels run's context instead, and
-// returns why.
-func (o *Owner) Guard(ctx context.Context, dir string, upTo Kind, pause func(bool), run func(context.Context) error) error {
+// Guard calls run, which runs a container whose writes are not announced. When they reach the reserve, it calls pause
+// with true, deletes spares up to a kind, and calls pause with false. If that was not enough, it cancels run's context
+// instead, and returns why.
+func (o *Owner) Guard(ctx context.Context, dir, container string, upTo Kind, pause func(bool), run func(context.Context) error) error {
 	before, err := Measure(dir)
 	if o == nil || err != nil {
 		return run(ctx)
@@ -146,7 +147,7 @@ func (o *Owner) Guard(ctx context.Context, dir string, upTo Kind, pause func(boo
 			if d, lacks := o.lack(dir, before.Free-now.Free, 0); lacks {
 				pause(true)
 				d.UpTo = upTo
-				if err := o.insist(ctx, dir, d); err != nil {
+				if err := o.insist(ctx, dir, container, d); err != nil {
 					cancel(err)
 					return
 				}

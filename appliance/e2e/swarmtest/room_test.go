@@ -71,6 +71,9 @@ func TestRoom_OldReleasesGiveWayAndBuildsLeaveTheReserve(t *testing.T) {
 		if err == nil || !strings.Contains(out, "reserved for the tasks") || !strings.Contains(out, "of images and build cache") {
 			t.Errorf("%s: %v: %s", step, err, out)
 		}
+		if strings.HasPrefix(step, "RUN") && !strings.Contains(out, "of temporary files") {
+			t.Errorf("the step's own file is not counted separately: %s", out)
+		}
 		if err = os.Truncate(filepath.Join(project, "bundle"), 250<<20); err != nil {
 			t.Fatal(err)
 		}
