@@ -25,6 +25,7 @@ import (
 	"skep/store/cron"
 	"skep/store/labelspec"
 	"skep/store/object"
+	"skep/store/plural"
 )
 
 func statusCommand(docker command.Cli) *cobra.Command {
@@ -166,7 +167,7 @@ func (v view) print(out io.Writer) error {
 	if v.locked() {
 		fmt.Fprint(w, "CONTAINERS\tunknown until the node is unlocked\n")
 	} else {
-		fmt.Fprintf(w, "CONTAINERS\t%d running, %d stopped; %d %s\n", i.ContainersRunning, i.ContainersStopped, i.Images, plural(i.Images, "image", "images"))
+		fmt.Fprintf(w, "CONTAINERS\t%d running, %d stopped; %s\n", i.ContainersRunning, i.ContainersStopped, plural.Count(i.Images, "image"))
 	}
 	if n := v.network; n != nil {
 		fmt.Fprintf(w, "NETWORKS\t%s\n", networks(n))
@@ -221,7 +222,11 @@ func (v view) swarm() string {
 	case s.Cluster == nil:
 		return "active, this node is a worker"
 	}
-	return fmt.Sprintf("%s, %d of %d nodes %s", s.Cluster.ID, s.Managers, s.Nodes, plural(s.Managers, "is a manager", "are managers"))
+	managers := "are managers"
+	if s.Managers == 1 {
+		managers = "is a manager"
+	}
+	return fmt.Sprintf("%s, %d of %d nodes %s", s.Cluster.ID, s.Managers, s.Nodes, managers)
 }
 
 // networks returns the state of the node's part of the swarm's networks in one
@@ -234,15 +239,8 @@ func networks(h *object.NetworkHealth) string {
 	if h.WireGuard {
 		encryption = "encrypted by WireGuard"
 	}
-	return fmt.Sprintf("balanced by %s, %s, %d %s",
-		cmp.Or(h.Balancer, "nobody"), encryption, h.Repaired, plural(int(h.Repaired), "repair", "repairs"))
-}
-
-func plural(n int, one, many string) string {
-	if n == 1 {
-		return one
-	}
-	return many
+	return fmt.Sprintf("balanced by %s, %s, %s",
+		cmp.Or(h.Balancer, "nobody"), encryption, plural.Count(h.Repaired, "repair"))
 }
 
 func role(n swarm.Node) string {

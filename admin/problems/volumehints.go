@@ -9,6 +9,7 @@ import (
 	"github.com/docker/go-units"
 
 	"skep/admin/api"
+	"skep/store/plural"
 )
 
 // A swarm volume has its data on one node, its home. When that data is unavailable, the user needs to know
@@ -127,9 +128,5 @@ func copySize(c *api.VolumeCopy) string {
 }
 
 func sized(files, bytes int64) string {
-	noun := "files"
-	if files == 1 {
-		noun = "file"
-	}
-	return fmt.Sprintf(" (%d %s, %s)", files, noun, units.HumanSizeWithPrecision(float64(bytes), 3))
+	return fmt.Sprintf(" (%s, %s)", plural.Count(files, "file"), units.HumanSizeWithPrecision(float64(bytes), 3))
 }

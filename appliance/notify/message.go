@@ -8,6 +8,7 @@ import (
 	"unicode"
 
 	"skep/admin/problems"
+	"skep/store/plural"
 )
 
 // Limits of a message.
@@ -95,10 +96,8 @@ func testMessage(manager string, now time.Time) message {
 
 func summary(begun, ended int) string {
 	var parts []string
-	if begun == 1 {
-		parts = append(parts, "1 new problem")
-	} else if begun > 1 {
-		parts = append(parts, fmt.Sprintf("%d new problems", begun))
+	if begun > 0 {
+		parts = append(parts, plural.Count(begun, "new problem"))
 	}
 	if ended > 0 {
 		parts = append(parts, fmt.Sprintf("%d resolved", ended))

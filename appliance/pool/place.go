@@ -2,7 +2,6 @@ package pool
 
 import (
 	"cmp"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -14,6 +13,7 @@ import (
 	"skep/appliance/manager/scheduler"
 	"skep/store/errkind"
 	"skep/store/object"
+	"skep/store/plural"
 )
 
 // loadsOf returns the loads of all nodes by their IDs. A container counts from its creation
@@ -72,10 +72,8 @@ func required(hosts []poolapi.Host, filters []poolapi.Filter) ([]poolapi.Host, e
 			continue
 		}
 		left := poolapi.Keep(hosts, f.Match)
-		if n := len(hosts) - len(left); n == 1 {
-			reasons = append(reasons, f.Text+" not satisfied on 1 node")
-		} else if n > 1 {
-			reasons = append(reasons, fmt.Sprintf("%s not satisfied on %d nodes", f.Text, n))
+		if n := len(hosts) - len(left); n > 0 {
+			reasons = append(reasons, f.Text+" not satisfied on "+plural.Count(n, "node"))
 		}
 		hosts = left
 	}

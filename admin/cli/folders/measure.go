@@ -10,6 +10,8 @@ import (
 	"strings"
 
 	"github.com/docker/go-units"
+
+	"skep/store/plural"
 )
 
 // totals summarises an archive, for the checks of its size and for messages. files counts the regular files, and
@@ -64,10 +66,7 @@ func (t *totals) add(o totals) {
 }
 
 func (t *totals) describe() string {
-	if t.files == 1 {
-		return "1 file, " + units.HumanSize(float64(t.bytes))
-	}
-	return fmt.Sprint(t.files, " files, ", units.HumanSize(float64(t.bytes)))
+	return plural.Count(t.files, "file") + ", " + units.HumanSize(float64(t.bytes))
 }
 
 func (t *totals) listLargest() string {

@@ -18,6 +18,7 @@ import (
 	"skep/admin/api"
 	"skep/admin/cli/apiclient"
 	"skep/store/pace"
+	"skep/store/plural"
 )
 
 const (
@@ -94,7 +95,7 @@ func (r *run) service(ctx context.Context, name string) error {
 		case r.detach && reply.Passes:
 			r.say("%s: will be rebalanced later, because %s", name, reply.Reason)
 		case len(reply.Moves) == 0 && moved > 0:
-			r.say("%s: moved %s; %s", name, tasks(moved), reply.Reason)
+			r.say("%s: moved %s; %s", name, plural.Count(moved, "task"), reply.Reason)
 		case len(reply.Moves) == 0 && !r.quiet:
 			r.say("%s: nothing to move: %s", name, reply.Reason)
 		case len(reply.Moves) > 0 && moved == 0:
@@ -112,7 +113,7 @@ func (r *run) service(ctx context.Context, name string) error {
 }
 
 func (r *run) announce(name string, moves []api.TaskMove) {
-	count := tasks(len(moves))
+	count := plural.Count(len(moves), "task")
 	if len(moves) == api.MaxMoves {
 		count = "at least " + count
 	}
@@ -120,13 +121,6 @@ func (r *run) announce(name string, moves []api.TaskMove) {
 	for _, m := range moves {
 		r.say("  %s from %s to %s", m.Slot, m.From, m.To)
 	}
-}
-
-func tasks(n int) string {
-	if n == 1 {
-		return "1 task"
-	}
-	return fmt.Sprintf("%d tasks", n)
 }
 
 // ask requests the next move, and waits while the service is busy. After a move that includes the old

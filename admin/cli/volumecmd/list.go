@@ -147,10 +147,3 @@ func lastBackup(v api.Volume) string {
 	}
 	return text
 }
-
-func fileCount(n int64) string {
-	if n == 1 {
-		return "1 file"
-	}
-	return fmt.Sprint(n, " files")
-}

@@ -2,7 +2,6 @@ package forecast
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"strings"
 
@@ -16,6 +15,7 @@ import (
 	"skep/store/datapath"
 	"skep/store/homes"
 	"skep/store/object"
+	"skep/store/plural"
 	"skep/store/startorder"
 	"skep/store/volumes"
 )
@@ -90,11 +90,11 @@ func (l *loss) fate(svc *object.Service, lost []*object.Task) api.LossEffect {
 	var parts []string
 	if len(targets) > 0 {
 		e.Outcome = api.Recovers
-		parts = append([]string{"restarts " + tasks(len(targets)) + " on " + strings.Join(distinct(targets), ", ")}, distinct(caveats)...)
+		parts = append([]string{"restarts " + plural.Count(len(targets), "task") + " on " + strings.Join(distinct(targets), ", ")}, distinct(caveats)...)
 	}
 	if kept := l.kept(svc); kept > 0 {
 		e.Outcome = api.Continues
-		parts = slices.Insert(parts, 0, "keeps "+tasks(kept))
+		parts = slices.Insert(parts, 0, "keeps "+plural.Count(kept, "task"))
 	}
 	switch {
 	case e.Outcome == api.Recovers && lacksData:
@@ -103,7 +103,7 @@ func (l *loss) fate(svc *object.Service, lost []*object.Task) api.LossEffect {
 		parts = obstacles[:1]
 	case len(obstacles) > 0 && !object.IsGlobal(svc.Spec.Mode):
 		e.Degraded = true
-		parts = append(parts, "lacks "+tasks(len(obstacles))+": "+obstacles[0])
+		parts = append(parts, "lacks "+plural.Count(len(obstacles), "task")+": "+obstacles[0])
 	}
 	e.Reason = strings.Join(parts, "; ")
 	return e
@@ -121,13 +121,6 @@ func (l *loss) kept(svc *object.Service) int {
 }
 
 func distinct(all []string) []string { return slices.Compact(slices.Sorted(slices.Values(all))) }
-
-func tasks(n int) string {
-	if n == 1 {
-		return "1 task"
-	}
-	return fmt.Sprintf("%d tasks", n)
-}
 
 // successor returns the task that is to run in the slot of a lost one, or nil.
 func (l *loss) successor(lost *object.Task) (next *object.Task) {

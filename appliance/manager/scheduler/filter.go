@@ -2,13 +2,13 @@ package scheduler
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/store/object"
+	"skep/store/plural"
 )
 
 // filter is a reason why a node is not fit, in the order of the checks.
@@ -118,10 +118,7 @@ func (t *tally) explain() string {
 }
 
 func (f filter) explain(n int) string {
-	nodes := fmt.Sprintf("%d nodes", n)
-	if n == 1 {
-		nodes = "1 node"
-	}
+	nodes := plural.Count(n, "node")
 	switch f {
 	case notReady:
 		return nodes + " not available for new tasks"
