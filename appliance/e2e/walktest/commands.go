@@ -238,7 +238,11 @@ func (w *walk) confirm(volume, machine string, args []string, advised bool) (ok 
 	c := &consent{volume: volume, advised: advised}
 	c.said(out)
 	w.ledger.consents = append(w.ledger.consents, c)
+	former := w.ledger.latest(volume)
 	out, ok = w.run(machine, append(slices.Clone(args), "--yes")...)
 	c.said(out)
+	if ok && former != nil {
+		c.succeeded(out, former.machine)
+	}
 	return ok
 }

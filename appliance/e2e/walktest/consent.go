@@ -21,8 +21,22 @@ type consent struct {
 	// advised is set if status gave the command while all machines were well. Such a command may
 	// choose between data that has diverged, but not an older state of data that is still there.
 	advised bool
-	heir    *writer
+	// leftHome is the machine of the volume's last writer, if the command has put the volume on another one.
+	leftHome string
+	heir     *writer
 }
+
+// succeeded notes where the command's output says that the volume is now. home is where it was.
+func (c *consent) succeeded(out, home string) {
+	isOn := "Volume " + c.volume + " is on "
+	if strings.Contains(out, isOn) && !strings.Contains(out, isOn+home+".") {
+		c.leftHome = home
+	}
+}
+
+// isForgottenBy reports whether x runs on the data that the operator has rejected, because its machine has gone back to
+// a disk image from before the prompt.
+func (c *consent) isForgottenBy(x *writer) bool { return x.onOlderDisk && x.machine == c.leftHome }
 
 // promptSlack allows for a prompt's whole seconds.
 const promptSlack = 2 * time.Second
@@ -64,15 +78,15 @@ func (c *consent) announced(r record) bool {
 	return c.covers(r) && !r.ackedAt().Before(c.asOf.Add(-promptSlack))
 }
 
-// inherit makes the new writer x the heir of the oldest unused consent, if it lacks records. It fails if x lacks more
-// than the unused consents announced. If there is no consent at all, the oracles report the loss later.
+// inherit makes the new writer x the heir of the oldest unused consent, if it runs on the chosen data. It fails if x lacks
+// more than the unused consents announced. If there is no consent at all, the oracles report the loss later.
 func (l *ledger) inherit(x *writer) error {
 	var unused []*consent
 	lacks := l.lacking(x.volume, x.base.path())
 	for _, c := range l.consents {
 		if c.heir != nil {
 			lacks = slices.DeleteFunc(lacks, c.covers)
-		} else if c.volume == x.volume {
+		} else if c.volume == x.volume && !c.isForgottenBy(x) {
 			unused = append(unused, c)
 		}
 	}
@@ -82,7 +96,14 @@ func (l *ledger) inherit(x *writer) error {
 			l.consents, unused = append(l.consents, c), []*consent{c}
 		}
 	}
-	if len(lacks) == 0 || len(unused) == 0 {
+	if len(unused) == 0 {
+		return nil
+	}
+	if len(lacks) == 0 {
+		// The chosen data may have all records. On another machine, x has used the consent up all the same.
+		if c := unused[0]; c.leftHome != "" && c.leftHome != x.machine {
+			c.heir = x
+		}
 		return nil
 	}
 	last := unused[len(unused)-1]

@@ -58,6 +58,7 @@ func TestPass_TheNewestDataWins(t *testing.T) {
 	former := with(homeAt("f:3"), func(h *volumerpc.Held) { h.ID = "old" })
 	const earlier = "! c has data of an earlier volume of this name; to use that data, run 'skep volume promote pg'"
 	backedUp := object.Volume{Backup: object.BackupStatus{Last: &object.Backup{Node: "a", Taken: ago(time.Second), Size: 1}}}
+	promotedAt := func(when int64) descent.Lineage { return descent.Lineage("r:8").Branch("p", when) }
 	fresh := object.Volume{Epoch: 1, Origin: object.OriginNew}
 	waiting := object.Volume{Epoch: 1, Origin: object.OriginNew, Doubt: object.DoubtEarlier, EarlierOn: "c", Error: "it waits"}
 
@@ -101,6 +102,15 @@ func TestPass_TheNewestDataWins(t *testing.T) {
 			world{v: object.Volume{Chosen: 1}, held: held{"a": restarted("r:1 p:5:77"), "b": inEpoch(3, homeAt("r:1 p:9:77 m:1"))}}, "b/3; set aside on a",
 		},
 		"but not once tasks have written to both": {world{held: held{"a": homeAt("r:5"), "b": inEpoch(3, homeAt("r:9 m:1"))}}, "a/2; ! b"},
+		"a forgotten promotion wins against a home that waits": {
+			world{held: held{"a": restarted("r:9"), "b": inEpoch(3, homeAt(promotedAt(ago(time.Second))))}}, "b/3; set aside on a",
+		},
+		"but not against one that tasks may have written to since": {
+			world{held: held{"a": homeAt("r:9"), "b": inEpoch(3, homeAt(promotedAt(ago(time.Second))))}}, "a/2; ! b",
+		},
+		"nor against one that has been in use since, and has restarted": {
+			world{held: held{"a": restarted("r:9 x:20"), "b": inEpoch(3, homeAt(promotedAt(ago(time.Hour))))}}, "a/2; ! b",
+		},
 		"a user's choice sets newer data aside": {
 			world{held: held{"a": homeAt("r:5 p:1:77"), "b": inEpoch(1, copyAt("r:8")), "c": inEpoch(1, homeAt("r:9"))}}, "a/2; spare b; set aside on b; set aside on c",
 		},

@@ -144,10 +144,12 @@ func supersedes(later, home *dir) bool {
 	}
 	// No task can write to a home that is closed, or that the leader has not confirmed since its node started.
 	takesNoWrites := home.Unconfirmed || home.Role == volumerpc.Closed
-	untouched := takesNoWrites && descent.Covers(later.Lineage, home.Lineage)
-	// A user has chosen the later home's data since the two diverged.
-	preferred := descent.Choice(later.Lineage, home.Lineage) != 0
-	return untouched || preferred
+	untouched := descent.Covers(later.Lineage, home.Lineage)
+	// A user who chose the later home's data gave up the writes that the record's home had then, but not later ones. If
+	// that home has made a copy or a backup since, it has been in use again, perhaps for months.
+	chosenAt := descent.Choice(later.Lineage, home.Lineage)
+	givenUp := chosenAt != 0 && home.Sent <= chosenAt
+	return takesNoWrites && (untouched || givenUp)
 }
 
 // adoptAsHome changes a record so that the directory d is its home.
