@@ -97,68 +97,66 @@ const (
 
 // ReadSockets returns the sockets in the network namespace of a process. There are none if it has ended.
 func ReadSockets(pid int) (all Sockets, err error) {
-	proc, err := procfs.NewFS("/proc/" + strconv.Itoa(pid))
-	if err != nil {
-		return nil, unlessMissing(err)
-	}
+	tcp, udp, err := socketTables(pid)
 	add := func(ip net.IP, port uint64, udp bool) {
 		a, _ := netip.AddrFromSlice(ip)
 		all = append(all, ServedPort{Number: uint16(port), UDP: udp, Address: a.Unmap()})
 	}
-	// To list a TCP table, even an empty one, the kernel walks a hash table of the whole machine. That takes milliseconds,
-	// while the counters of a namespace are cheap.
-	var tcpTables []func() (procfs.NetTCP, error)
-	if mayHaveSockets(proc.NetSockstat, "TCP") {
-		tcpTables = append(tcpTables, proc.NetTCP) //nolint:staticcheck // netlink, which procfs recommends instead, would have to enter the namespace
-	}
-	if mayHaveSockets(proc.NetSockstat6, "TCP6") {
-		tcpTables = append(tcpTables, proc.NetTCP6) //nolint:staticcheck // as above
-	}
-	for _, table := range tcpTables {
-		sockets, tableErr := table()
-		err = errors.Join(err, unlessMissing(tableErr))
-		for _, s := range sockets {
-			if s.St == tcpListen {
-				add(s.LocalAddr, s.LocalPort, false)
-			}
+	for _, s := range tcp {
+		if s.St == tcpListen {
+			add(s.LocalAddr, s.LocalPort, false)
 		}
 	}
-	for _, table := range []func() (procfs.NetUDP, error){proc.NetUDP, proc.NetUDP6} {
-		sockets, tableErr := table()
-		err = errors.Join(err, unlessMissing(tableErr))
-		for _, s := range sockets {
-			add(s.LocalAddr, s.LocalPort, true)
-		}
+	for _, s := range udp {
+		add(s.LocalAddr, s.LocalPort, true)
 	}
 	return all, err
 }
 
-// mayHaveSockets reports false only if the counters show that a protocol has no listening or connected socket.
-func mayHaveSockets(counters func() (*procfs.NetSockstat, error), protocol string) bool {
-	stat, err := counters()
-	if err != nil {
-		return true
-	}
-	isUnused := func(p procfs.NetSockstatProtocol) bool { return p.Protocol == protocol && p.InUse == 0 }
-	return !slices.ContainsFunc(stat.Protocols, isUnused)
-}
-
-// tcpSockets returns the TCP sockets in the network namespace of a process, or none if it has ended.
+// socketTables returns the sockets in the network namespace of a process, or none if it has ended.
 //
-//nolint:staticcheck // as in ReadSockets
-func tcpSockets(pid int) procfs.NetTCP {
+// To list a table, even an empty one, the kernel walks a hash table of the whole machine. That takes milliseconds, while
+// the counters of a namespace are cheap, so they are read first.
+//
+//nolint:staticcheck // netlink, which procfs recommends instead, would have to enter the namespace
+func socketTables(pid int) (tcp procfs.NetTCP, udp procfs.NetUDP, err error) {
 	proc, err := procfs.NewFS("/proc/" + strconv.Itoa(pid))
 	if err != nil {
-		return nil
+		return nil, nil, unlessMissing(err)
 	}
-	v4, _ := proc.NetTCP()
-	v6, _ := proc.NetTCP6() // the kernel may lack IPv6
-	return slices.Concat(v4, v6)
+	unused := slices.Concat(unusedProtocols(proc.NetSockstat), unusedProtocols(proc.NetSockstat6))
+	tcp4, errTCP4 := readUnless(slices.Contains(unused, "TCP"), proc.NetTCP)
+	tcp6, errTCP6 := readUnless(slices.Contains(unused, "TCP6"), proc.NetTCP6)
+	udp4, errUDP4 := readUnless(slices.Contains(unused, "UDP"), proc.NetUDP)
+	udp6, errUDP6 := readUnless(slices.Contains(unused, "UDP6"), proc.NetUDP6)
+	return slices.Concat(tcp4, tcp6), slices.Concat(udp4, udp6), errors.Join(errTCP4, errTCP6, errUDP4, errUDP6)
+}
+
+func readUnless[Table any](isEmpty bool, read func() (Table, error)) (table Table, err error) {
+	if !isEmpty {
+		table, err = read()
+	}
+	return table, unlessMissing(err)
+}
+
+// unusedProtocols returns the protocols that the counters show to have no listening, bound or connected socket.
+func unusedProtocols(counters func() (*procfs.NetSockstat, error)) (names []string) {
+	stat, err := counters()
+	if err != nil {
+		return nil // all tables are read instead
+	}
+	for _, p := range stat.Protocols {
+		if p.InUse == 0 {
+			names = append(names, p.Protocol)
+		}
+	}
+	return names
 }
 
 // hasConnection reports whether the network namespace of a process has a TCP connection to another one.
 func hasConnection(pid int) bool {
-	for _, s := range tcpSockets(pid) {
+	tcp, _, _ := socketTables(pid)
+	for _, s := range tcp {
 		if s.St == tcpEstablished && !s.RemAddr.IsLoopback() {
 			return true
 		}
@@ -169,7 +167,8 @@ func hasConnection(pid int) bool {
 // isQueued reports whether the connection from clientPort to port waits for the program to accept it. Until then its
 // socket has no inode.
 func isQueued(pid int, port, clientPort uint16) bool {
-	for _, s := range tcpSockets(pid) {
+	tcp, _, _ := socketTables(pid)
+	for _, s := range tcp {
 		isOpen := s.St == tcpEstablished || s.St == tcpCloseWait
 		if isOpen && s.LocalPort == uint64(port) && s.RemPort == uint64(clientPort) && s.Inode == 0 {
 			return true

@@ -6,10 +6,14 @@ import (
 	"net/http/httptest"
 	"net/netip"
 	"os"
+	"runtime"
 	"strings"
 	"testing"
 
+	"golang.org/x/sys/unix"
+
 	"skep/exec/tasks"
+	"skep/store/needs"
 )
 
 func TestSockets_ServeOnlyWhereConnectionsArrive(t *testing.T) {
@@ -66,6 +70,46 @@ func TestRead_SeesListenersAndNoClients(t *testing.T) {
 	}
 	if all, err = tasks.ReadSockets(1 << 30); err != nil || len(all) > 0 {
 		t.Errorf("of a process that is gone: %v, %v", all, err)
+	}
+}
+
+// A table is read only if its counter is above zero, so each kind of socket must be found when it is the only one.
+func TestRead_FindsTheOnlySocketOfANamespace(t *testing.T) {
+	needs.Containers(t)
+	for name, c := range map[string]struct {
+		kind    int
+		family  int
+		address unix.Sockaddr
+	}{
+		"tcp4": {kind: unix.SOCK_STREAM, family: unix.AF_INET, address: &unix.SockaddrInet4{Port: 80}},
+		"tcp6": {kind: unix.SOCK_STREAM, family: unix.AF_INET6, address: &unix.SockaddrInet6{Port: 80}},
+		"udp4": {kind: unix.SOCK_DGRAM, family: unix.AF_INET, address: &unix.SockaddrInet4{Port: 80}},
+		"udp6": {kind: unix.SOCK_DGRAM, family: unix.AF_INET6, address: &unix.SockaddrInet6{Port: 80}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			runtime.LockOSThread() // the thread ends with the subtest, and its namespace with it
+			if err := unix.Unshare(unix.CLONE_NEWNET); err != nil {
+				t.Fatal(err)
+			}
+			if all, err := tasks.ReadSockets(unix.Gettid()); err != nil || len(all) > 0 {
+				t.Fatalf("a new namespace has %v, %v", all, err)
+			}
+			fd, err := unix.Socket(c.family, c.kind|unix.SOCK_CLOEXEC, 0)
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer unix.Close(fd)
+			isUDP := c.kind == unix.SOCK_DGRAM
+			if err = unix.Bind(fd, c.address); err == nil && !isUDP {
+				err = unix.Listen(fd, 1)
+			}
+			if err != nil {
+				t.Fatal(err)
+			}
+			if all, err := tasks.ReadSockets(unix.Gettid()); err != nil || !all.Serve(tasks.ServedPort{Number: 80, UDP: isUDP}) {
+				t.Errorf("got %v, %v", all, err)
+			}
+		})
 	}
 }
 

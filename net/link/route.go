@@ -75,16 +75,21 @@ func ReadRouting(skip func(name string) bool) (out Routing, err error) {
 	counts := map[int]bool{0: true} // by device; a route with several next hops has none
 	var subnets []netip.Prefix
 	for _, r := range routes {
+		p, ok := prefix(r.Dst)
+		isDefault := !ok || leadsEverywhere(p)
+		if !isDefault && !p.Addr().IsGlobalUnicast() {
+			continue // each container's device has a link-local route, which is not worth a look at the device
+		}
 		if _, known := counts[r.LinkIndex]; !known {
 			l, err := netlink.LinkByIndex(r.LinkIndex)
 			counts[r.LinkIndex] = err == nil && !skip(l.Attrs().Name) // a device that is gone has no routes
 		}
-		switch p, ok := prefix(r.Dst); {
+		switch {
 		case !counts[r.LinkIndex]:
-		case !ok || leadsEverywhere(p):
+		case isDefault:
 			out.Default4 = out.Default4 || r.Family == netlink.FAMILY_V4
 			out.Default6 = out.Default6 || r.Family == netlink.FAMILY_V6
-		case p.Addr().IsGlobalUnicast():
+		default:
 			subnets = append(subnets, p.Masked())
 		}
 	}
