@@ -115,3 +115,22 @@ volumes:
 	warns("POST /services/create", withMounts("db", 1, swarmMount("pg", "copies=2", "failover=auto"), swarmMount("media", "copies=1")), 1)
 	warns("POST /services/create", withMounts("other", 1, swarmMount("logs")), 0)
 }
+
+func TestVolumePromote_InARehearsalDoesNotAskToSwitchOffTheRealHome(t *testing.T) {
+	w := newVolumeSwarm(t)
+	w.do("POST /services/create", withMounts("db", 1, swarmMount("pg", "copies=2")), "")
+	w.settle("pg", "wrk1id")
+	w.set("pg", func(v *object.Volume) { v.Copies = []object.VolumeCopy{{Node: w.m.nodeID, Epoch: 1, Taken: 1}} })
+	w.loseWorker()
+	if shown := w.do("GET /skep/volumes/pg/promotions?group=1", "", ""); !strings.Contains(shown, `"Unreached":"wrk1"`) {
+		t.Errorf("in the real swarm: %s", shown)
+	}
+	w.m.store.Write(t, func(tx *store.Tx) {
+		c := object.Copy(tx.Base().Cluster())
+		c.Rehearsal = 1
+		tx.Update(c)
+	})
+	if shown := w.do("GET /skep/volumes/pg/promotions?group=1", "", ""); strings.Contains(shown, "Unreached") {
+		t.Errorf("in a rehearsal: %s", shown)
+	}
+}

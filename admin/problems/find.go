@@ -15,6 +15,9 @@ func runChecks(f Facts, want scope) (all []found) {
 			if f.Machine.Image { // the OS image has other commands
 				p.Hint = onImage(p.Hint, c.own)
 			}
+			if targetsRealSwarm(f, p.Hint) {
+				p.Hint = ""
+			}
 			if !intended(f, p) { // a rehearsal of a restore causes some problems on purpose
 				all = append(all, found{Problem: p, own: c.own, reported: c.reported})
 			}

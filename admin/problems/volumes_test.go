@@ -175,3 +175,20 @@ func TestFind_AVolumeThatCannotFailOverIsAProblemFromTheEndOfItsGrace(t *testing
 		t.Errorf("got %+v", all)
 	}
 }
+
+func TestFind_ARehearsalAsksForNoActionOnTheRealNodes(t *testing.T) {
+	f := withVolume()
+	f.Volumes[0].Deposed = "wrk2"
+	f.Volumes[0].Copies = nil
+	f.Volumes[0].Failover = &api.FailoverStatus{NotReady: "it has no copy"}
+	f.HTTP = &api.HTTPStatus{Nodes: []api.HTTPNode{{ID: f.Nodes[1].ID, Name: "m2", Outdated: []string{"web"}}}}
+	for _, rehearsing := range []bool{false, true} {
+		f.Machine.Rehearsal = rehearsing
+		found := fmt.Sprintf("%+v", problems.Find(f))
+		for _, advice := range []string{"switch it off", "a copy needs another node", "if its home node is lost now", "on m2: "} {
+			if strings.Contains(found, advice) == rehearsing {
+				t.Errorf("in a rehearsal %t, looking for %q: got %s", rehearsing, advice, found)
+			}
+		}
+	}
+}

@@ -136,9 +136,10 @@ func promotionView(s *store.Snapshot, p volumes.Promotion, f inventory) api.Prom
 	return out
 }
 
-// unreached returns the name of v's home if that is in the swarm, and not up.
+// unreached returns the name of v's home if that is in the swarm, and not up. Clients advise switching that
+// machine off, so a rehearsal names none: the machine serves the real swarm's volume.
 func unreached(s *store.Snapshot, v *object.Volume) string {
-	if _, member := s.Nodes.Get(v.Home); member && !volumes.Up(s, v.Home) {
+	if _, member := s.Nodes.Get(v.Home); member && !volumes.Up(s, v.Home) && !s.Rehearsal() {
 		return volumes.NodeName(s, v.Home)
 	}
 	return ""
