@@ -50,7 +50,7 @@ func (c Failing) problem() Problem {
 	var p Problem
 	switch {
 	case c.IsService && c.Killed:
-		p = New(ServiceOOMKilled, c.Name).WithHint(fmt.Sprintf("skep service stats --no-stream %[1]s  # to raise the limit: skep service update --limit-memory SIZE %[1]s", name))
+		p = New(ServiceOOMKilled, c.Name).WithHint(fmt.Sprintf("skep stats --no-stream %[1]s  # to raise the limit: skep service update --limit-memory SIZE %[1]s", name))
 	case c.IsService:
 		p = New(ServiceCrashes, c.Name).WithHint("skep service logs --since 24h " + name)
 	case c.Killed:

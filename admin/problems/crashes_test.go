@@ -123,3 +123,12 @@ func TestFind_ShowsAContainerOnceWithItsCause(t *testing.T) {
 	}
 	wantCommand(t, alone[0].Hint)
 }
+
+func TestFind_SuggestsStatsForAServiceThatRunsOutOfMemory(t *testing.T) {
+	killed := failingWeb()
+	killed.Killed = true
+	found := problems.Own(problems.Facts{Now: now(), Info: worker(), Machine: problems.Machine{Failing: []problems.Failing{killed}}})
+	if len(found) != 1 || !strings.HasPrefix(found[0].Hint, "skep stats --no-stream web  #") {
+		t.Errorf("got %+v", found)
+	}
+}
