@@ -524,3 +524,9 @@ func TestVolumes_OfAServiceThatIsScaledToZeroStayInUse(t *testing.T) {
 	w.put(withMounts("db", 1, perSlot), "")
 	w.do("DELETE /volumes/pg-2", "", "")
 }
+
+func TestSwarmBackupNow_SaysHowToEnableAnUnusedTarget(t *testing.T) {
+	w := newVolumeSwarm(t)
+	w.target("offsite", "right", "")
+	w.do("POST /skep/backups/offsite/now", "", "'skep swarm backup enable offsite'")
+}

@@ -73,7 +73,7 @@ func findTarget(s *store.Snapshot, name string) (*object.StateBackup, error) {
 	if b, ok := s.StateBackups.Get(name); ok {
 		return object.Copy(b), nil
 	}
-	return nil, errkind.Errorf(errdefs.ErrNotFound, "the swarm is not backed up to %s: see 'skep swarm backup ls'", name)
+	return nil, errkind.Errorf(errdefs.ErrNotFound, "the swarm is not backed up to %s: see 'skep swarm backup ls', or add that target with 'skep swarm backup enable %[1]s'", name)
 }
 
 func (a *API) storedIn(ctx context.Context, s *store.Snapshot, name string) ([]backup.Stored, error) {
