@@ -536,3 +536,11 @@ func TestRun_HelpOfDeployDoesNotCompareItWithItself(t *testing.T) {
 		t.Error(got.out)
 	}
 }
+
+func TestVolumeUpdate_WithoutOptionsNamesThem(t *testing.T) {
+	serveAPI(t, map[string]any{"/volumes/pg": map[string]string{"Name": "pg"}})
+	got := run(t, cli.Config{}, "volume", "update", "pg")
+	if got.code != 1 || !strings.Contains(got.stderr, "can only update cluster volumes") || !strings.Contains(got.stderr, "-o KEY=VALUE") {
+		t.Errorf("got %+v", got)
+	}
+}

@@ -53,7 +53,11 @@ func (c commands) extendUpdate(cmd *cobra.Command) {
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		switch {
 		case len(pairs)+len(remove) == 0:
-			return dockers(cmd, args)
+			err := dockers(cmd, args)
+			if err != nil && err.Error() == "can only update cluster volumes" {
+				return fmt.Errorf("%w; to change the options of a swarm volume, specify -o KEY=VALUE or --rm KEY", err)
+			}
+			return err
 		case cmd.Flags().Changed("availability"):
 			return errors.New("--availability does not apply to swarm volumes")
 		}
