@@ -230,7 +230,7 @@ func job(s swarm.Service, tasks []swarm.Task) []Problem {
 	}
 	return []Problem{New(JobFailed, s.Spec.Name, "tasks have failed or cannot start").WithSince(lackingSince(failed)).
 		WithDetails(reasons(failed)[s.ID]...).
-		WithHint(fmt.Sprintf("skep service ps --no-trunc %[1]s  # to run it again: skep service update --force %[1]s", s.Spec.Name))}
+		WithHint(fmt.Sprintf("skep service ps --no-trunc %[1]s  # to run it again: skep service update --detach --force %[1]s", s.Spec.Name))}
 }
 
 // reasons returns why tasks do not run, by service, the newest first and each

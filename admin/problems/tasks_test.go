@@ -103,6 +103,9 @@ func TestFind_NamesTheFailureOfAnUpdateWhoseOldTasksRun(t *testing.T) {
 }
 
 func TestFind_GoesToTheCauseOfAService(t *testing.T) {
+	prepared := startingFor(time.Minute)
+	prepared.Status.State = swarm.TaskStateReady
+	prepared.Status.Message = "prepared"
 	const cause = "failed: task: non-zero exit (1); last line of its log: no database"
 	for _, c := range []struct {
 		name    string
@@ -115,6 +118,7 @@ func TestFind_GoesToTheCauseOfAService(t *testing.T) {
 		{name: "it does not get healthy", tasks: []swarm.Task{startingFor(time.Minute)}, want: []string{
 			"service web: 0 of 1 tasks run", "starting: its container is being started, or has not passed its health check yet",
 		}},
+		{name: "the next task is about to start", tasks: []swarm.Task{prepared, crashed(time.Second)}, want: []string{"service web: 0 of 1 tasks run", cause}},
 		{name: "one crash is over", running: 1, tasks: []swarm.Task{crashed(10 * time.Second)}},
 		{name: "between two crashes", running: 1, tasks: []swarm.Task{crashed(15 * time.Second), crashed(35 * time.Second)}, want: []string{
 			"service web: its tasks exit and are restarted about every 20s", cause,
@@ -235,5 +239,20 @@ func TestFind_GivesAHintForAnotherNodeThatNeedsNoShellThere(t *testing.T) {
 		if found := problems.Find(f); len(found) != 1 || found[0].Hint != want {
 			t.Errorf("got %+v, want the hint %q", found, want)
 		}
+	}
+}
+
+// Without --detach, the command waits forever for a job that fails again.
+func TestFind_RunsAFailedJobAgainWithoutWaiting(t *testing.T) {
+	f := well()
+	job := service("web", 0, 1)
+	job.Spec.Mode = swarm.ServiceMode{ReplicatedJob: new(swarm.ReplicatedJob)}
+	job.JobStatus = new(swarm.JobStatus)
+	failed := crashed(time.Minute)
+	failed.JobIteration = &job.JobStatus.JobIteration
+	f.Services = []swarm.Service{job}
+	f.Tasks = []swarm.Task{failed}
+	if found := problems.Find(f); len(found) != 1 || !strings.HasSuffix(found[0].Hint, "skep service update --detach --force web") {
+		t.Errorf("got %+v", found)
 	}
 }
