@@ -107,8 +107,8 @@ func serviceRecords(snap *store.Snapshot, was, s *object.Service, isFound bool) 
 	return append(all, r)
 }
 
-// removalRecords returns the records of the services and nodes that are gone. A removal has no time in the store, so each
-// manager uses its own clock, and the earliest counts.
+// removalRecords returns the records of the services, unfinished releases and nodes that are gone. A removal has no time
+// in the store, so each manager uses its own clock, and the earliest counts.
 func removalRecords(before *store.Snapshot, changes store.Changes, now time.Time) (all []record) {
 	for s := range changed(changes, object.KindService, before.Services) {
 		if _, exists := changes.Snapshot.Services.Get(s.ID); exists || labelspec.IsRun(s.Spec.Annotations) {
@@ -119,6 +119,14 @@ func removalRecords(before *store.Snapshot, changes store.Changes, now time.Time
 		r.Revision = -now.UnixNano()
 		r.Text = fmt.Sprintf("service %s was removed", s.Spec.Name)
 		all = append(all, r)
+	}
+	for release := range changed(changes, object.KindRelease, before.Releases) {
+		if release.Outcome == object.Deploying && changes.Snapshot.LastRelease(release.Stack) == nil {
+			r := releaseRecord(release)
+			r.Revision++
+			r.Result = "the stack was removed before the release finished"
+			all = append(all, r)
+		}
 	}
 	for n := range changed(changes, object.KindNode, before.Nodes) {
 		if _, exists := changes.Snapshot.Nodes.Get(n.ID); exists {
