@@ -18,7 +18,7 @@ func TestOptions_ReadTheWaysToSayLastNight(t *testing.T) {
 		{since: "02:15:30", want: "since 2027-01-03T02:15:30+01:00"},
 		{since: "14d", want: "since 2026-12-20T09:30:00+01:00"},
 		{until: "330h", want: "since 2026-12-20T09:30:00+01:00"},
-		{since: "yesterday", want: `since: "yesterday" is not a time`},
+		{since: "yesterday", want: `since: "yesterday" is not a time such as 14:40`},
 		{until: "25:00", want: `until: "25:00" is not a time`},
 	} {
 		o := options{since: c.since, until: c.until, format: "table"}

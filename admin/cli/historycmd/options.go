@@ -70,7 +70,11 @@ func (o *options) parse(args []string, now time.Time) ([]string, error) {
 func parseTime(option, text string, now time.Time) (time.Time, error) {
 	clock, ok := timeOfDay(text)
 	if !ok {
-		return apiclient.ParseTime(option, text, now)
+		t, err := apiclient.ParseTime(option, text, now)
+		if err != nil {
+			return t, fmt.Errorf("%s: %.40q is not a time such as 14:40 or 2026-12-27T09:30:00Z, or a duration such as 10m, 2h or 7d", option, text)
+		}
+		return t, nil
 	}
 	t := time.Date(now.Year(), now.Month(), now.Day(), clock.Hour(), clock.Minute(), clock.Second(), 0, now.Location())
 	if t.After(now) {

@@ -340,7 +340,7 @@ func TestRecorder_BlocksNothingWhileItsDiskHangs(t *testing.T) {
 }
 
 func TestParseFilter_RefusesBadParameters(t *testing.T) {
-	for query, want := range map[string]string{"limit=10001": "invalid limit", "limit=0": "invalid limit", "kind=crash,fire": `invalid kind "fire"`} {
+	for query, want := range map[string]string{"limit=10001": "invalid limit", "limit=0": "invalid limit", "kind=crash,fire": `invalid kind "fire": it must be one of release, crash, `} {
 		_, err := parseFilter(httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/?"+query, nil), epoch)
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v, want %q", query, err, want)

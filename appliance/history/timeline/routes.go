@@ -131,7 +131,11 @@ func parseFilter(r *http.Request, now time.Time) (f filter, err error) {
 			continue
 		}
 		if !slices.Contains(api.EventKinds(), kind) {
-			return f, httpapi.Invalid("invalid kind %.40q: it must be one of %v", name, api.EventKinds())
+			var known []string
+			for _, k := range api.EventKinds() {
+				known = append(known, string(k))
+			}
+			return f, httpapi.Invalid("invalid kind %.40q: it must be one of %s", name, strings.Join(known, ", "))
 		}
 		f.Kinds = append(f.Kinds, kind)
 	}
