@@ -1,6 +1,7 @@
 package stackcmd
 
 import (
+	"context"
 	"fmt"
 	"strings"
 	"testing"
@@ -8,6 +9,7 @@ import (
 	"time"
 
 	"github.com/docker/cli/cli/command"
+	"github.com/moby/moby/client"
 
 	"skep/admin/api"
 	"skep/store/object"
@@ -81,4 +83,22 @@ func TestPrintHistory_DoesNotOfferARollbackThatHasJustFailed(t *testing.T) {
 			t.Errorf("%s: printed %q, %v", name, out.String(), err)
 		}
 	}
+}
+
+func TestReport_NamesTheReleaseThatHasFailed(t *testing.T) {
+	f := &follower{docker: emptySwarm{}, stack: "shop", quiet: true}
+	err := f.report(t.Context(), api.Release{Number: 6, Outcome: object.Failed})
+	if err == nil || !strings.HasPrefix(err.Error(), "release 6 of stack shop has failed:") {
+		t.Errorf("got %v", err)
+	}
+}
+
+type emptySwarm struct{ command.Cli }
+
+func (emptySwarm) Client() client.APIClient { return noServices{} }
+
+type noServices struct{ client.APIClient }
+
+func (noServices) ServiceList(context.Context, client.ServiceListOptions) (client.ServiceListResult, error) {
+	return client.ServiceListResult{}, nil
 }

@@ -57,7 +57,7 @@ func (f *follower) report(ctx context.Context, r api.Release) error {
 	case slices.ContainsFunc(r.Services, isUnsent):
 		return fmt.Errorf("stack %s is only partly deployed, and its other services stay as they were:\n%s", f.stack, why)
 	}
-	return fmt.Errorf("the release of stack %s has failed:\n%s", f.stack, why)
+	return fmt.Errorf("release %d of stack %s has failed:\n%s", r.Number, f.stack, why)
 }
 
 // printableLines is [apiclient.Printable] for a text whose line breaks are to stay.
