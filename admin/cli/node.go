@@ -55,13 +55,18 @@ func resetCommand(c Config) *cobra.Command {
 			case keep:
 				return ended(cmd.Context(), c.Halt(cmd.Context(), path))
 			}
+			if force {
+				if err := c.Reset(cmd.Context(), path); err != nil {
+					return ended(cmd.Context(), err)
+				}
+			}
 			if text, err := config.ReadText(path); err == nil { // the reset reports a missing file
 				_, _ = fmt.Fprintln(c.Stderr, config.AfterReset(text))
 			}
 			if !force {
 				return errors.New("this permanently deletes the node's containers, volumes, images and swarm membership; use --force to confirm" + swarmVolumesLost(c, path))
 			}
-			return ended(cmd.Context(), c.Reset(cmd.Context(), path))
+			return nil
 		},
 	}
 	cmd.Flags().StringVar(&path, "config", nodeFile, "The node file")

@@ -2,6 +2,7 @@ package cli_test
 
 import (
 	"context"
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
@@ -29,5 +30,16 @@ func TestReset_SaysWhatTheNextBootDoes(t *testing.T) {
 				t.Errorf("%s with %q: got %+v", line, text, got)
 			}
 		}
+	}
+}
+
+func TestReset_AnnouncesNoOutcomeIfItFails(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "swarm.yaml")
+	if err := os.WriteFile(path, []byte("hostname: a"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	inUse := func(context.Context, string) error { return errors.New("in use") }
+	if got := run(t, cli.Config{Reset: inUse, Halt: inUse}, "reset", "-f", "--config", path); got.code == 0 || strings.Contains(got.stderr, "next boot") {
+		t.Errorf("got %+v", got)
 	}
 }

@@ -226,7 +226,7 @@ func describeRestore(s backup.Summary) string {
 func describeNext(s backup.Summary) string {
 	if s.Rehearsal {
 		return "\nThe restore test keeps running, so that you can inspect the services. To stop it, run 'swarm leave --force' with the same --context and -H as this command.\n" +
-			"The restored data stays on this node until you run 'skep reset'.\n"
+			"The restored data stays on this node until you stop Skep there and run 'skep reset'.\n"
 	}
 	var lost []string
 	for _, m := range s.Managers {

@@ -17,7 +17,7 @@ func rehearsal(f Facts) []Problem {
 		"this test swarm makes no backups, sends no alerts, orders no certificates, holds no floating IP and runs no scheduled job",
 		"its containers cannot reach anything outside this node, and their bind mounts are read-only",
 		"the other nodes belong to the real swarm, so change nothing on them; run suggested commands with the same --context and -H as this command",
-		"to end the test, run 'swarm leave --force' with the same --context and -H as this command; the restored data stays on this node until you run 'skep reset'",
+		"to end the test, run 'swarm leave --force' with the same --context and -H as this command; the restored data stays on this node until you stop Skep there and run 'skep reset'",
 	)}
 }
 

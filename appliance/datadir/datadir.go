@@ -51,7 +51,7 @@ func Open(path string) (*Dir, error) {
 	if err := unix.Flock(int(d.lock.Fd()), unix.LOCK_EX|unix.LOCK_NB); err != nil {
 		d.lock.Close()
 		if errors.Is(err, unix.EWOULDBLOCK) {
-			return nil, fmt.Errorf("data directory %s is in use by another Skep process; stop that process first, for example with 'systemctl stop skep'", path)
+			return nil, fmt.Errorf("%s is in use by another Skep process; stop that process first, for example with 'systemctl stop skep'", path)
 		}
 		return nil, fmt.Errorf("lock %s: %w", path, err)
 	}
