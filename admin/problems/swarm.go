@@ -45,7 +45,13 @@ func membership(f Facts) (all []Problem) {
 	case swarm.LocalNodeStateLocked:
 		all = append(all, New(NodeLocked, "").WithHint("skep swarm unlock"))
 	case swarm.LocalNodeStatePending, swarm.LocalNodeStateError:
-		all = append(all, New(NotJoined, "", s.LocalNodeState))
+		p := New(NotJoined, "", s.LocalNodeState)
+		// A member is pending too while it reconnects, and must not be told to leave.
+		if s.LocalNodeState == swarm.LocalNodeStatePending && s.NodeID == "" {
+			p = p.WithDetails("it keeps trying to join: check the manager's address, and that firewalls allow TCP connections to it",
+				"to try another address, first run: skep swarm leave --force")
+		}
+		all = append(all, p)
 	}
 	if f.Info.Error != "" && (!f.Stale || hasOwnFault(f)) {
 		all = append(all, New(MembershipError, "", f.Info.Error))

@@ -78,3 +78,12 @@ func TestFind_AdvisesNoForcedRecoveryToAManagerWithItsOwnFault(t *testing.T) {
 		t.Errorf("got %s", got)
 	}
 }
+
+func TestFind_SuggestsLeavingOnlyToANodeThatHasNotJoinedYet(t *testing.T) {
+	for id, want := range map[string]bool{"": true, "member": false} {
+		p := problems.Find(problems.Facts{Info: swarm.Info{NodeID: id, LocalNodeState: swarm.LocalNodeStatePending}})[0]
+		if strings.Contains(strings.Join(p.Details, "\n"), "skep swarm leave --force") != want {
+			t.Errorf("with the ID %q: got %+v", id, p)
+		}
+	}
+}
