@@ -26,7 +26,7 @@ func failovers(f Facts, v *api.Volume) (all []Problem) {
 		all = append(all, New(VolumeFailedOver, v.Name, last.From, timestamp(last.LostFrom), timestamp(last.LostUntil)).
 			WithPart(timestamp(last.At)).WithSince(last.At).
 			WithDetails(fmt.Sprintf("if %s was only disconnected, its tasks kept running until %s at the latest", last.From, timestamp(last.Fenced)),
-				"when that node returns, its data, which includes the missing writes, is kept as a local volume; the volume does not move back").
+				"once that node is back, its data, which includes the missing writes, is kept as a local volume until you promote or discard it; the volume does not move back").
 			WithHint("skep volume ls --all"))
 	}
 	status := v.Failover
