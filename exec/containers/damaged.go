@@ -17,7 +17,7 @@ func (e *Engine) setAside(ctx context.Context, d *record.Damaged) {
 		wg.Go(func() {
 			e.procs.StopUnknown(ctx, id)
 			to, err := e.store.SetAside(id)
-			e.cfg.Logger.ErrorContext(ctx, "lost a container: its record cannot be read", "container", id[:12], "err", why, "kept", to, "kept_err", err)
+			e.cfg.Logger.ErrorContext(ctx, "cannot read a container's record: the container is stopped, and its files are kept", "container", id[:12], "err", why, "kept", to, "kept_err", err)
 		})
 	}
 	wg.Wait()

@@ -127,7 +127,7 @@ func (l *largeFiles) missed() {
 	}
 	if l.misses++; l.misses >= maxMisses {
 		l.stopTracing()
-		l.untraced = errors.New("the kernel did not report some writes to the volume")
+		l.untraced = errors.New("Skep stopped tracing writes to the volume after the kernel's trace missed some of them")
 	}
 }
 

@@ -138,5 +138,5 @@ func awaitTick(dir string) error {
 		}
 		time.Sleep(time.Millisecond) //nolint:forbidigo // the kernel's clock has no event to wait for
 	}
-	return errors.New("file timestamps on this disk do not advance")
+	return errors.New("cannot take a snapshot: changed files are detected by their timestamps, and timestamps on this disk did not advance in 3 seconds")
 }
