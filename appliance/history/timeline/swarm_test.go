@@ -121,7 +121,9 @@ func TestSwarm_EndsAReleaseWhoseStackIsRemoved(t *testing.T) {
 	for outcome, want := range map[object.Outcome]string{object.Deploying: "the stack was removed before the release finished", object.Succeeded: "succeeded"} {
 		synctest.Test(t, func(t *testing.T) {
 			m := newManagers(t)
-			m.write(func(tx *store.Tx) { tx.Create(&object.Release{ID: "shop/1", Stack: "shop", Number: 1, Outcome: outcome}) })
+			m.write(func(tx *store.Tx) {
+				tx.Create(&object.Release{ID: "shop/1", Stack: "shop", Number: 1, Outcome: outcome})
+			})
 			release, _ := m.store.Snapshot().Releases.Get("shop/1")
 			m.write(func(tx *store.Tx) { tx.Delete(release) })
 			m.expect(everything(), "release 1 of stack shop changes no service: "+want+"$")
