@@ -2,6 +2,7 @@ package volumes
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"slices"
 	"time"
@@ -54,6 +55,8 @@ type bgResult struct {
 	// err is empty after a success. failures counts consecutive failures.
 	err      string
 	failures int
+	// unreached is set if the attempt failed because there was no connection to the node.
+	unreached bool
 	// found is the last response to findPath.
 	found volumerpc.PathKind
 }
@@ -62,12 +65,28 @@ const (
 	// The delay after a failure doubles from bgRetry up to maxBgRetry.
 	bgRetry    = time.Second
 	maxBgRetry = time.Minute
+	// reconnectAttempts is how often a request may find no connection before that counts. It takes about a minute.
+	reconnectAttempts = 6
 	// pullTimeout limits the pull of an image, and bgTimeout all other requests.
 	bgTimeout   = 15 * time.Second
 	pullTimeout = time.Hour
 	// maxBgRequests is the number of running requests at which no further pull is started.
 	maxBgRequests = 32
 )
+
+// followedBy returns the result of the attempt after res.
+func (res bgResult) followedBy(found volumerpc.PathKind, err error) bgResult {
+	if err == nil {
+		return bgResult{at: time.Now(), found: found}
+	}
+	return bgResult{at: time.Now(), err: errorText(err), failures: res.failures + 1, found: res.found, unreached: errors.Is(err, volumerpc.ErrNoConnection)}
+}
+
+// awaitsConnection reports whether the request has failed only because the node is probably still reconnecting, as
+// after every election. Such a failure says nothing about the node.
+func (res bgResult) awaitsConnection() bool {
+	return res.unreached && res.failures <= reconnectAttempts
+}
 
 // next returns when req may run again after this result.
 func (res bgResult) next(req *bgRequest) time.Time {
@@ -110,11 +129,7 @@ func (ctl *controller) startBgRequest(ctx context.Context, s *store.Snapshot, re
 		found, err := ctl.perform(ctx, s, req)
 		return func() error {
 			delete(ctl.running, req.bgKey)
-			res := bgResult{at: time.Now(), err: errorText(err), found: found}
-			if err != nil {
-				res.found = ctl.results[req.bgKey].found
-				res.failures = ctl.results[req.bgKey].failures + 1
-			}
+			res := ctl.results[req.bgKey].followedBy(found, err)
 			if res.failures == 1 && ctx.Err() == nil {
 				ctl.Logger.WarnContext(ctx, "a request to a node for volume failover failed", "request", string(req.purpose), "for", req.subject, "node", req.node, "err", err)
 			}

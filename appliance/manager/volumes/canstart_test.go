@@ -3,6 +3,8 @@ package volumes
 import (
 	"cmp"
 	"context"
+	"io"
+	"net"
 	"slices"
 	"strings"
 	"testing"
@@ -97,6 +99,38 @@ func TestRule_AStandbyIsANodeWhereTheTaskCanStart(t *testing.T) {
 		l.lose()
 		if got := l.outcome(t); !strings.Contains(got, want) {
 			t.Errorf("with %s on the standby: got %q, want %q", answer, got, want)
+		}
+	}
+}
+
+// A new leader asks for the images before the nodes have reconnected.
+func TestRule_AStandbyThatHasNotReconnectedYetStays(t *testing.T) {
+	unconnected := volumerpc.NewClient(func(context.Context, string) (net.Conn, error) { return nil, io.EOF })
+	noConnection := unconnected.Fetch(t.Context(), "b", new(object.Revision))
+	for name, c := range map[string]struct {
+		err             error
+		attempts        int
+		standbys, lease string
+	}{
+		"just after an election":        {err: noConnection, attempts: 1, standbys: "b", lease: "first is held"},
+		"it stays out of reach":         {err: noConnection, attempts: 10, standbys: "b c", lease: "no connection"},
+		"its registry does not respond": {err: errdefs.ErrUnavailable, attempts: 1, standbys: "b c", lease: "cannot get the image"},
+	} {
+		results := answers(map[string]string{"b": "fit", "c": "fit"})
+		key := bgKey{fetchImage, "b", ""}
+		for range c.attempts {
+			results[key] = results[key].followedBy("", c.err)
+		}
+		pg := object.Volume{Options: map[string]string{"copies": "2"}, Copies: copiedTo("b", time.Minute, "")}
+		r := twoVolumes{pg: pg, spec: withConfig, results: results}.settle(t)
+		if got := strings.Join(standbyNodes([]*object.Volume{r.byID["id"]}), " "); got != c.standbys {
+			t.Errorf("%s: the standbys are %q, want %q", name, got, c.standbys)
+		}
+		l := newLeased()
+		l.more = service(withConfig, swarm.TaskStateRunning)
+		l.results = results
+		if got := l.outcome(t); !strings.Contains(got, c.lease) {
+			t.Errorf("%s: the lease: got %q, want %q", name, got, c.lease)
 		}
 	}
 }

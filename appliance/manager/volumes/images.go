@@ -84,7 +84,7 @@ func (fp *failoverPlanner) imageRequests() (all []bgRequest) {
 // missingImage returns why a node has failed to pull an image that a group of volumes needs, or "".
 func (e *evidence) missingImage(group []*object.Volume, node string) string {
 	for _, rev := range e.revisions(group) {
-		if res := e.results[bgKey{fetchImage, node, rev.Key()}]; res.err != "" {
+		if res := e.results[bgKey{fetchImage, node, rev.Key()}]; res.err != "" && !res.awaitsConnection() {
 			return fmt.Sprintf("it cannot get the image of service %s: %s", rev.Service.Name, res.err)
 		}
 	}
@@ -94,7 +94,7 @@ func (e *evidence) missingImage(group []*object.Volume, node string) string {
 // pendingImage names an image of a group's services for which a node has no result yet, or returns "".
 func (e *evidence) pendingImage(group []*object.Volume, node string) string {
 	for _, rev := range e.revisions(group) {
-		if _, ended := e.results[bgKey{fetchImage, node, rev.Key()}]; !ended {
+		if res, ended := e.results[bgKey{fetchImage, node, rev.Key()}]; !ended || res.awaitsConnection() {
 			return fmt.Sprintf("%s is still pulling the image of service %s", e.name(node), rev.Service.Name)
 		}
 	}

@@ -94,11 +94,14 @@ func (k *call) wait(ctx context.Context) (reply, error) {
 	return k.last, k.last.err()
 }
 
+// ErrNoConnection is wrapped by the error of a call that got no reply. An error that the node has sent never wraps it.
+var ErrNoConnection = errors.New("no connection")
+
 func unreached(ctx context.Context, node string, err error) error {
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
-	return errkind.Errorf(errdefs.ErrUnavailable, "no connection to node %s: %s", node, err.Error())
+	return errkind.Errorf(errdefs.ErrUnavailable, "%w to node %s: %s", ErrNoConnection, node, err.Error())
 }
 
 // Client implements [Nodes]. It has a connection for each request.
