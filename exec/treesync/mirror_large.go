@@ -127,7 +127,7 @@ func (l *largeFiles) missed() {
 	}
 	if l.misses++; l.misses >= maxMisses {
 		l.stopTracing()
-		l.untraced = errors.New("Skep stopped tracing writes to the volume after the kernel's trace missed some of them")
+		l.untraced = errors.New("writes to the volume are no longer traced, since the kernel's trace missed some of them")
 	}
 }
 
