@@ -1,18 +1,20 @@
 package tasks_test
 
 import (
+	"fmt"
+	"io"
 	"net"
 	"net/http"
 	"net/http/httptest"
 	"net/netip"
 	"os"
-	"runtime"
+	"os/exec"
 	"strings"
+	"syscall"
 	"testing"
 
-	"golang.org/x/sys/unix"
-
 	"skep/exec/tasks"
+	"skep/net/link"
 	"skep/store/needs"
 )
 
@@ -75,38 +77,34 @@ func TestRead_SeesListenersAndNoClients(t *testing.T) {
 
 // A table is read only if its counter is above zero, so each kind of socket must be found when it is the only one.
 func TestRead_FindsTheOnlySocketOfANamespace(t *testing.T) {
-	needs.Containers(t)
-	for name, c := range map[string]struct {
-		kind    int
-		family  int
-		address unix.Sockaddr
-	}{
-		"tcp4": {kind: unix.SOCK_STREAM, family: unix.AF_INET, address: &unix.SockaddrInet4{Port: 80}},
-		"tcp6": {kind: unix.SOCK_STREAM, family: unix.AF_INET6, address: &unix.SockaddrInet6{Port: 80}},
-		"udp4": {kind: unix.SOCK_DGRAM, family: unix.AF_INET, address: &unix.SockaddrInet4{Port: 80}},
-		"udp6": {kind: unix.SOCK_DGRAM, family: unix.AF_INET6, address: &unix.SockaddrInet6{Port: 80}},
-	} {
-		t.Run(name, func(t *testing.T) {
-			runtime.LockOSThread() // the thread ends with the subtest, and its namespace with it
-			if err := unix.Unshare(unix.CLONE_NEWNET); err != nil {
+	needs.Root(t)
+	for _, network := range []string{"tcp4", "tcp6", "udp4", "udp6"} {
+		t.Run(network, func(t *testing.T) {
+			container := exec.CommandContext(t.Context(), "sleep", "infinity")
+			container.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNET}
+			if err := container.Start(); err != nil {
 				t.Fatal(err)
 			}
-			if all, err := tasks.ReadSockets(unix.Gettid()); err != nil || len(all) > 0 {
+			t.Cleanup(func() { _ = container.Wait() })
+			pid := container.Process.Pid
+			if all, err := tasks.ReadSockets(pid); err != nil || len(all) > 0 {
 				t.Fatalf("a new namespace has %v, %v", all, err)
 			}
-			fd, err := unix.Socket(c.family, c.kind|unix.SOCK_CLOEXEC, 0)
+			port := tasks.ServedPort{Number: 80, UDP: strings.HasPrefix(network, "udp")}
+			var socket io.Closer
+			err := link.Within(fmt.Sprintf("/proc/%d/ns/net", pid), func() (err error) {
+				if port.UDP {
+					socket, err = net.ListenPacket(network, ":80")
+				} else {
+					socket, err = net.Listen(network, ":80")
+				}
+				return err
+			})
 			if err != nil {
 				t.Fatal(err)
 			}
-			defer unix.Close(fd)
-			isUDP := c.kind == unix.SOCK_DGRAM
-			if err = unix.Bind(fd, c.address); err == nil && !isUDP {
-				err = unix.Listen(fd, 1)
-			}
-			if err != nil {
-				t.Fatal(err)
-			}
-			if all, err := tasks.ReadSockets(unix.Gettid()); err != nil || !all.Serve(tasks.ServedPort{Number: 80, UDP: isUDP}) {
+			defer socket.Close()
+			if all, err := tasks.ReadSockets(pid); err != nil || !all.Serve(port) {
 				t.Errorf("got %v, %v", all, err)
 			}
 		})
