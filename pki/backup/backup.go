@@ -64,7 +64,7 @@ func Peek(r *bufio.Reader) (Header, error) {
 	line, _, _ := strings.Cut(string(start), "\n")
 	rest, ok := strings.CutPrefix(line, magic)
 	if !ok {
-		return Header{}, errors.New("the file was not created by 'skep backup'")
+		return Header{}, errors.New("the file was not created by 'skep backup'; if it describes a backup target, use 'skep restore --from FILE'")
 	}
 	version, rest, _ := strings.Cut(rest, " ")
 	if version != format {

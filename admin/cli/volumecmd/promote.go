@@ -163,7 +163,7 @@ func (c commands) explainProposal(proposal api.Promotions) {
 // explainFill describes a volume that gets a backup or starts empty.
 func (c commands) explainFill(ps api.Promotions, f api.Fill) {
 	if b := f.Backup; b != nil {
-		c.say("Volume %s is restored from backup %s on %s. The backup is %s old (%s) and has %s and %s. Later writes are not in it.",
+		c.say("Volume %s will be restored from backup %s on %s. The backup is %s old (%s) and has %s and %s. Later writes are not in it.",
 			f.Volume, b.ShortID(), ps.Node, api.Age(ps.Now, b.Taken), b.Taken.Local().Format(time.DateTime), plural.Count(b.Files, "file"), size(b.Size))
 		if b.Flaw != "" {
 			c.say("  The backup is marked as %s.", b.Flaw)

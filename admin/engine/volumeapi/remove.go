@@ -2,6 +2,7 @@ package volumeapi
 
 import (
 	"context"
+	"slices"
 	"strings"
 	"time"
 
@@ -79,11 +80,23 @@ func CheckNodeRemoval(s *store.Snapshot, n *object.Node) error {
 				"If the node is lost, use 'skep volume promote' or 'skep volume restore'. With --force, the node is removed and its data is lost",
 			node, strings.Join(names, ", "))
 	}
-	if names := volumes.LastCopiesOn(s, n.ID); len(names) > 0 {
+	names := volumes.LastCopiesOn(s, n.ID)
+	lacksHome := func(name string) bool {
+		v := volumes.Named(s, name)
+		return volumes.Lost(s, v) || v.Origin != ""
+	}
+	switch {
+	case len(names) == 0:
+		return nil
+	case slices.ContainsFunc(names, lacksHome):
 		return errkind.Errorf(errdefs.ErrFailedPrecondition,
 			"node %s has the last good copy of these volumes: %s. Bring this node or their home nodes back online, and see 'skep status'. "+
 				"With --force, the node is removed and those copies are lost",
 			node, strings.Join(names, ", "))
 	}
-	return nil
+	// The volumes work, but with older data than this copy, as after a restore.
+	return errkind.Errorf(errdefs.ErrFailedPrecondition,
+		"node %s has copies that may contain writes which are missing from these volumes: %s. "+
+			"If that machine is lost, or you do not need those writes, use --force",
+		node, strings.Join(names, ", "))
 }
