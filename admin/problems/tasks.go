@@ -153,7 +153,7 @@ func reason(t swarm.Task) string {
 		return "the container exited with code 0"
 	case t.DesiredState != swarm.TaskStateRunning:
 		return ""
-	case st.State == swarm.TaskStateReady && st.Message == "prepared": // it is about to start
+	case st.State == swarm.TaskStateReady: // it is about to start
 		return ""
 	case st.State == swarm.TaskStateStarting:
 		return "its container is being started, or has not passed its health check yet"
