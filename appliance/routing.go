@@ -63,16 +63,16 @@ func (l *machineLinks) withoutIPv4() bool {
 	return !r.Default4 && (onlySubnets6 || onlyIPv6())
 }
 
-// onlyIPv6 reports whether the machine reaches the internet by nothing else. After an error it reports false.
+// onlyIPv6 reports whether the machine reaches the internet by nothing else. After an error it reports false. It runs
+// at each start of a container, so the cheap questions come first.
 func onlyIPv6() bool {
-	if uplink, err := link.DefaultDevice(); err != nil || uplink != nil { // the usual case is decided cheaply
+	if uplink, err := link.DefaultDevice(); err != nil || uplink != nil {
 		return false
 	}
-	if r, _ := link.ReadRouting(func(string) bool { return false }); r.Default4 || !r.Default6 {
+	// A default route is not enough, because the router of an isolated network may announce one.
+	if !link.HasPublicIPv6() {
 		return false
 	}
-	// The router of an isolated network may announce a default route all the same.
-	public := netip.MustParsePrefix("2000::/3")
-	assigned, _ := link.AllAssigned()
-	return slices.ContainsFunc(assigned, func(a link.Assigned) bool { return public.Contains(a.Prefix.Addr()) })
+	r, _ := link.ReadRouting(func(string) bool { return false })
+	return r.Default6 && !r.Default4
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"slices"
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
@@ -65,4 +66,18 @@ func AllAssigned() (all []Assigned, err error) {
 		}
 	}
 	return all, nil
+}
+
+// HasPublicIPv6 reports whether a device that is up has a public IPv6 address. After an error it reports false. Unlike
+// [AllAssigned] it does not list the devices, of which each container has one.
+func HasPublicIPv6() bool {
+	public := netip.MustParsePrefix("2000::/3")
+	addrs, _ := List(func() ([]netlink.Addr, error) { return netlink.AddrList(nil, unix.AF_INET6) })
+	return slices.ContainsFunc(addrs, func(a netlink.Addr) bool {
+		if !public.Contains(Prefix(a.IPNet).Addr()) {
+			return false
+		}
+		l, err := netlink.LinkByIndex(a.LinkIndex)
+		return err == nil && l.Attrs().Flags&net.FlagUp != 0
+	})
 }
