@@ -2,7 +2,6 @@ package compose
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 )
 
@@ -76,8 +75,19 @@ func (p *place) find(at keyPath) *place {
 
 // name returns the file, the line and the keys of a path.
 func (p *place) name(at keyPath) string {
-	keys := slices.DeleteFunc(slices.Clone(at), func(key string) bool { return strings.HasPrefix(key, itemMark) })
-	return fmt.Sprintf("%s: %.200s", p.find(at), strings.Join(keys, "."))
+	var keys strings.Builder
+	for i, key := range at {
+		switch {
+		case strings.HasPrefix(key, itemMark):
+		case i == 0:
+			keys.WriteString(key)
+		case i == 1 && at[0] == foldersKey: // a file's path, whose dots would read as separators
+			fmt.Fprintf(&keys, "[%q]", key)
+		default:
+			keys.WriteString("." + key)
+		}
+	}
+	return fmt.Sprintf("%s: %.200s", p.find(at), keys.String())
 }
 
 func (p *place) errorf(at keyPath, format string, args ...any) error {
