@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"sync"
@@ -70,8 +71,12 @@ func (m *Member) full() error {
 	case err != nil:
 		m.cfg.Logger.Warn("cannot tell how much of the disk is free", "err", err)
 	case s.Free < s.low():
+		name := m.cfg.NodeID
+		if n, ok := m.Snapshot().Nodes.Get(name); ok {
+			name = cmp.Or(n.Description.Hostname, name)
+		}
 		m.space.err = errkind.Errorf(errdefs.ErrResourceExhausted,
-			"the disk of manager %s is full: %d MiB are free, changes need %d MiB; free some space and try again", m.cfg.NodeID, s.Free>>20, s.low()>>20)
+			"the disk of manager %s is full: %d MiB are free, changes need %d MiB; free some space and try again", name, s.Free>>20, s.low()>>20)
 	}
 	if (was == nil) != (m.space.err == nil) {
 		m.cfg.Logger.Warn("the manager's disk became full or has free space again", "full", m.space.err != nil, "free", s.Free)

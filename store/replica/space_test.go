@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"skep/store"
+	"skep/store/object"
 	"skep/store/replica"
 	"skep/store/storetest"
 )
@@ -28,6 +29,10 @@ func TestMember_TakesNoChangesOnAFullDisk(t *testing.T) {
 		old := g.leader()
 		follower := g.members[(old+1)%3]
 		write(t, follower, func(tx *store.Tx) { tx.Create(secret("1", "one")) })
+		leader := new(object.Node)
+		leader.ID = nodeName(old)
+		leader.Description.Hostname = "mgr1"
+		write(t, follower, func(tx *store.Tx) { tx.Create(leader) })
 
 		set := func(bytes uint64, who ...int) {
 			for _, i := range who {
@@ -39,7 +44,7 @@ func TestMember_TakesNoChangesOnAFullDisk(t *testing.T) {
 		for _, m := range []*replica.Member{g.members[old], follower} {
 			tx := store.Begin(m.Snapshot())
 			tx.Create(secret("2", "two"))
-			if _, err := m.Propose(t.Context(), tx); !errdefs.IsResourceExhausted(err) || !strings.Contains(err.Error(), "100 MiB are free") {
+			if _, err := m.Propose(t.Context(), tx); !errdefs.IsResourceExhausted(err) || !strings.Contains(err.Error(), "manager mgr1 is full: 100 MiB are free") {
 				t.Errorf("got %v", err)
 			}
 			if s, err := m.Read(t.Context()); err != nil || s.Secrets.Len() != 1 {
