@@ -609,6 +609,9 @@ static void become_creator(int in, int out, int err, int console, const sigset_t
 	shut(&adj);
 	prctl(PR_SET_PDEATHSIG, SIGKILL);
 	prctl(PR_SET_NAME, "skep-creator");
+	// An ignored signal stays ignored across exec, so a node under nohup would pass that on to its containers.
+	for (int sig = 1; sig <= SIGSYS; sig++)
+		signal(sig, SIG_DFL);
 	sigprocmask(SIG_SETMASK, mask, NULL);
 	skep_creator = 1;
 }

@@ -9,6 +9,7 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"os/signal"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -163,6 +164,21 @@ func TestShim_KeepsTheTerminalOfAContainerThatHasEndedFirst(t *testing.T) {
 		t.Errorf("the client got %q", out)
 	}
 	proc.Reap()
+}
+
+// A node that was started with nohup ignores SIGHUP, and a shell cannot trap a signal that it inherits as ignored.
+func TestShim_ContainerGetsSignalsThatTheNodeIgnores(t *testing.T) {
+	for name, sig := range map[string]os.Signal{"HUP": unix.SIGHUP, "INT": unix.SIGINT, "TSTP": unix.SIGTSTP} {
+		t.Run(name, func(t *testing.T) {
+			signal.Ignore(sig)
+			defer signal.Reset(sig)
+			p := plan(t, fmt.Sprintf("trap 'echo caught' %s; kill -%[1]s $$", name))
+			p.Wants = []shim.Want{shim.WantStdout}
+			if out, _, _ := finish(t, begin(t, p).Conns[0]); out != "caught\n" {
+				t.Errorf("the container printed %q, want the output of its signal handler", out)
+			}
+		})
+	}
 }
 
 func TestShim_TellsWhyThereIsNoContainer(t *testing.T) {
