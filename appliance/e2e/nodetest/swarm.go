@@ -318,6 +318,15 @@ func (n *Node) Readdress(tb testing.TB, addr netip.Addr) {
 	if n.machine != nil {
 		n.RestoreAddress(tb)
 	}
+	// A DHCP client would announce the address. Without that, the others send to its previous owner for up to a minute.
+	for _, other := range n.swarm.Nodes() {
+		if !other.Powered() {
+			continue
+		}
+		if err := dropNeighbour(other.machine, addr); err != nil {
+			tb.Fatal(err)
+		}
+	}
 }
 
 // Cut drops what from sends to to.

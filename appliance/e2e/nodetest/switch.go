@@ -151,6 +151,26 @@ func readdress(m *machine, addr netip.Prefix) error {
 	})
 }
 
+// dropNeighbour removes an address from a machine's ARP cache.
+func dropNeighbour(m *machine, addr netip.Addr) error {
+	return inside(m.ns, func() error {
+		entries, err := netlink.NeighList(0, netlink.FAMILY_V4)
+		if err != nil {
+			return err
+		}
+		for _, e := range entries {
+			if !e.IP.Equal(addr.AsSlice()) {
+				continue
+			}
+			// The entry may have expired since it was listed.
+			if err = netlink.NeighDel(&e); err != nil && !errors.Is(err, os.ErrNotExist) {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
 // way is one direction between two ports.
 type way struct{ from, to string }
 
