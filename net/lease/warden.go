@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
+	"golang.org/x/sys/unix"
 
 	"skep/net/link"
 	"skep/net/presence"
@@ -158,7 +159,7 @@ func (w *Warden) Run(ctx context.Context, port uint16, t link.Tunnel) error {
 		return t.BothSides(ctx, func(ctx context.Context, side link.Side) error {
 			var conn *net.UDPConn
 			err := side.Open(func() (err error) {
-				conn, err = net.ListenUDP("udp", nil)
+				conn, err = openSender()
 				return err
 			})
 			if err != nil {
@@ -173,6 +174,26 @@ func (w *Warden) Run(ctx context.Context, port uint16, t link.Tunnel) error {
 		})
 	})
 	return g.Wait()
+}
+
+// openSender opens a socket whose IPv4 datagrams have no UDP checksum, which the HMAC makes unnecessary. A receiver's
+// wireguard-go merges a burst of datagrams with checksums into one packet (GRO). The kernel splits that again only for
+// UDP sockets, so the raw socket of [OnPort] would lose the questions of a home with several volumes.
+func openSender() (*net.UDPConn, error) {
+	conn, err := net.ListenUDP("udp", nil)
+	if err != nil {
+		return nil, err
+	}
+	raw, err := conn.SyscallConn()
+	if err == nil {
+		var optionErr error
+		err = raw.Control(func(fd uintptr) { optionErr = unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_NO_CHECK, 1) })
+		err = errors.Join(err, optionErr)
+	}
+	if err != nil {
+		return nil, errors.Join(err, conn.Close())
+	}
+	return conn, nil
 }
 
 func (w *Warden) receive(ctx context.Context, conn *net.UDPConn) error {
