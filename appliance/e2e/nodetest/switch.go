@@ -13,6 +13,8 @@ import (
 	"github.com/google/nftables/expr"
 	"github.com/vishvananda/netlink"
 	"github.com/vishvananda/netns"
+
+	"skep/net/link"
 )
 
 // uplink is the name of a machine's interface on the switch.
@@ -154,7 +156,7 @@ func readdress(m *machine, addr netip.Prefix) error {
 // dropNeighbour removes an address from a machine's ARP cache.
 func dropNeighbour(m *machine, addr netip.Addr) error {
 	return inside(m.ns, func() error {
-		entries, err := netlink.NeighList(0, netlink.FAMILY_V4)
+		entries, err := link.List(func() ([]netlink.Neigh, error) { return netlink.NeighList(0, netlink.FAMILY_V4) })
 		if err != nil {
 			return err
 		}
