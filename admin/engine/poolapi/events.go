@@ -12,6 +12,7 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/events"
 
+	"skep/admin/engine/remote"
 	"skep/store/object"
 	"skep/store/pace"
 )
@@ -75,7 +76,7 @@ func (p *API) follow(ctx context.Context, feed *eventFeed, q request) error {
 		_, has := feed.following.Load(n.ID)
 		return !has
 	})
-	for _, a := range each(nodes, func(n *object.Node) (io.ReadCloser, error) { return p.open(ctx, n, q) }) {
+	for _, a := range remote.Each(nodes, func(n *object.Node) (io.ReadCloser, error) { return p.open(ctx, n, q) }) {
 		if a.Err == nil {
 			feed.following.Store(a.Node.ID, true)
 			feed.readers.Go(func() { feed.read(a.Node, a.Value) })

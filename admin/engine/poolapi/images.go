@@ -13,6 +13,7 @@ import (
 	"github.com/moby/moby/api/types/image"
 
 	"skep/admin/engine/httpapi"
+	"skep/admin/engine/remote"
 	"skep/store/object"
 )
 
@@ -92,7 +93,7 @@ func (p *API) onImage(w http.ResponseWriter, r *http.Request) error {
 	if verb != "tag" {
 		return p.cfg.Nodes.ForwardToPool(w, r, nodes[0], r.URL.Path)
 	}
-	for _, a := range each(nodes, func(n *object.Node) (any, error) { return nil, p.call(r.Context(), n, like(r), nil) }) {
+	for _, a := range remote.Each(nodes, func(n *object.Node) (any, error) { return nil, p.call(r.Context(), n, like(r), nil) }) {
 		if a.Err != nil {
 			return onNode(a.Node, a.Err)
 		}

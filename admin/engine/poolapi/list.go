@@ -16,6 +16,7 @@ import (
 
 	"skep/admin/engine/hostapi"
 	"skep/admin/engine/httpapi"
+	"skep/admin/engine/remote"
 	"skep/store/object"
 )
 
@@ -97,7 +98,7 @@ func (p *API) createdAt(ctx context.Context, n *object.Node, id string, second i
 
 // containersOfNodes returns the lists of the nodes. If q is for all containers, a node that does
 // not answer has those that were last seen there.
-func (p *API) containersOfNodes(ctx context.Context, q request, f httpapi.Filters) ([]answer[[]container.Summary], error) {
+func (p *API) containersOfNodes(ctx context.Context, q request, f httpapi.Filters) ([]remote.Answer[[]container.Summary], error) {
 	state, err := p.cfg.Swarm.Replica()
 	if err != nil {
 		return nil, err

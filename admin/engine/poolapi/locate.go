@@ -6,6 +6,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"skep/admin/engine/remote"
 	"skep/store/errkind"
 	"skep/store/object"
 )
@@ -105,7 +106,7 @@ func ambiguous(ref string, names []string) error {
 
 // missing returns the error for something that no node has. It names the nodes that could not
 // be asked.
-func missing[T any](answers []answer[T], text string) error {
+func missing[T any](answers []remote.Answer[T], text string) error {
 	var silent []string
 	for _, a := range answers {
 		if a.Err != nil && !errdefs.IsNotFound(a.Err) {

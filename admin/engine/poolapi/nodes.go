@@ -14,16 +14,14 @@ import (
 
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/swarm"
-	"golang.org/x/sync/errgroup"
 
+	"skep/admin/engine/remote"
 	"skep/store"
 	"skep/store/errkind"
 	"skep/store/object"
 )
 
 const (
-	// parallel is how many nodes are asked at a time.
-	parallel = 64
 	// readTimeout is how long a node has for its part of a list.
 	readTimeout = 15 * time.Second
 	// maxReply limits a node's reply in JSON, in bytes.
@@ -119,32 +117,9 @@ func (p *API) call(ctx context.Context, n *object.Node, q request, reply any) er
 	return nil
 }
 
-// answer is a node's reply, or why there is none.
-type answer[T any] struct {
-	Node  *object.Node
-	Value T
-	Err   error
-}
-
-// each calls f for the nodes, several at a time, and returns the results in their order.
-func each[T any](nodes []*object.Node, f func(*object.Node) (T, error)) []answer[T] {
-	all := make([]answer[T], len(nodes))
-	var g errgroup.Group
-	g.SetLimit(parallel)
-	for i, n := range nodes {
-		g.Go(func() error {
-			value, err := f(n)
-			all[i] = answer[T]{n, value, err}
-			return nil
-		})
-	}
-	_ = g.Wait() // the answers have the errors
-	return all
-}
-
 // gather sends a request to the nodes.
-func gather[T any](ctx context.Context, p *API, nodes []*object.Node, q request) []answer[T] {
-	return each(nodes, func(n *object.Node) (reply T, err error) {
+func gather[T any](ctx context.Context, p *API, nodes []*object.Node, q request) []remote.Answer[T] {
+	return remote.Each(nodes, func(n *object.Node) (reply T, err error) {
 		err = p.call(ctx, n, q, &reply)
 		return reply, err
 	})
@@ -152,7 +127,7 @@ func gather[T any](ctx context.Context, p *API, nodes []*object.Node, q request)
 
 // broadcast sends a request to all nodes, and returns the replies. It fails if there is none, or
 // if an available node has refused a change. So no single node can make a list fail.
-func broadcast[T any](ctx context.Context, p *API, q request) ([]answer[T], error) {
+func broadcast[T any](ctx context.Context, p *API, q request) ([]remote.Answer[T], error) {
 	nodes, err := p.nodes("")
 	if err != nil {
 		return nil, err
@@ -160,7 +135,7 @@ func broadcast[T any](ctx context.Context, p *API, q request) ([]answer[T], erro
 	return repliesOf(gather[T](ctx, p, nodes, q), q)
 }
 
-func repliesOf[T any](answers []answer[T], q request) (replies []answer[T], err error) {
+func repliesOf[T any](answers []remote.Answer[T], q request) (replies []remote.Answer[T], err error) {
 	for _, a := range answers {
 		switch {
 		case a.Err == nil:
@@ -188,7 +163,7 @@ func onNode(n *object.Node, err error) error {
 }
 
 // Host is a node with its inventory. It is healthy if it has no error.
-type Host = answer[Inventory]
+type Host = remote.Answer[Inventory]
 
 // survey returns the inventories of the nodes. See serveInventory for the query.
 func (p *API) survey(ctx context.Context, nodes []*object.Node, query url.Values) []Host {

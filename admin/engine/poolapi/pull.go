@@ -14,6 +14,7 @@ import (
 	"github.com/distribution/reference"
 	"github.com/moby/moby/api/types/jsonstream"
 
+	"skep/admin/engine/remote"
 	"skep/exec/imagetag"
 	"skep/store/object"
 )
@@ -31,7 +32,7 @@ func (p *API) pullImage(local http.Handler) handler {
 			return err
 		}
 		out := &stream{w: w}
-		results := each(nodes, func(n *object.Node) (any, error) {
+		results := remote.Each(nodes, func(n *object.Node) (any, error) {
 			last, err := p.pull(r.Context(), n, like(r), func() { out.send(jsonstream.Message{ID: nameOf(n), Status: "Pulling"}) })
 			if err == nil {
 				out.send(jsonstream.Message{ID: nameOf(n), Status: last})
@@ -42,11 +43,11 @@ func (p *API) pullImage(local http.Handler) handler {
 	}
 }
 
-func reportPull(out *stream, results []answer[any]) error {
-	failed := Keep(results, func(a answer[any]) bool { return a.Err != nil })
+func reportPull(out *stream, results []remote.Answer[any]) error {
+	failed := Keep(results, func(a remote.Answer[any]) bool { return a.Err != nil })
 	if !out.begun && len(failed) > 0 {
 		// The registry's error says more than that of a node that is down.
-		return failed[max(0, slices.IndexFunc(failed, func(a answer[any]) bool { return !errdefs.IsUnavailable(a.Err) }))].Err
+		return failed[max(0, slices.IndexFunc(failed, func(a remote.Answer[any]) bool { return !errdefs.IsUnavailable(a.Err) }))].Err
 	}
 	for _, a := range failed {
 		out.send(jsonstream.Message{ID: nameOf(a.Node), Status: "Error: " + a.Err.Error()})

@@ -10,7 +10,6 @@ import (
 
 	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/swarm"
-	"golang.org/x/sync/errgroup"
 
 	"skep/admin"
 	"skep/admin/engine/httpapi"
@@ -29,9 +28,8 @@ const (
 	// lacksPath is the route at which a node says whether a mount would be empty. The mount's source is appended to
 	// it.
 	lacksPath = "/skep/lacks-docker-path"
-	// lacksTimeout limits how long all nodes together take to answer, and lacksParallel how many are asked at a time.
-	lacksTimeout  = 5 * time.Second
-	lacksParallel = 64
+	// lacksTimeout limits how long all nodes together take to answer.
+	lacksTimeout = 5 * time.Second
 )
 
 func (a *API) lacksRoute() admin.Route {
@@ -72,8 +70,8 @@ func dockerPaths(spec *swarm.ServiceSpec) (sources []string) {
 	return sources
 }
 
-// eligibleNodes returns the IDs of the ready nodes that meet a service's constraints.
-func eligibleNodes(s *store.Snapshot, spec swarm.ServiceSpec) (ids []string) {
+// eligibleNodes returns the ready nodes that meet a service's constraints.
+func eligibleNodes(s *store.Snapshot, spec swarm.ServiceSpec) (nodes []*object.Node) {
 	var given []string
 	if p := spec.TaskTemplate.Placement; p != nil {
 		given = p.Constraints
@@ -81,30 +79,24 @@ func eligibleNodes(s *store.Snapshot, spec swarm.ServiceSpec) (ids []string) {
 	constraints, _ := object.ParseConstraints(given) // the spec is valid
 	for n := range s.Nodes.All() {
 		if n.Status.State == swarm.NodeStateReady && object.Match(constraints, n) {
-			ids = append(ids, n.ID)
+			nodes = append(nodes, n)
 		}
 	}
-	return ids
+	return nodes
 }
 
 // allLack reports whether there is at least one node, and each says that a mount of source would be empty. A node
 // that does not answer, such as one of an earlier version, counts as having the path.
-func (a *API) allLack(ctx context.Context, nodes []string, source string) bool {
+func (a *API) allLack(ctx context.Context, nodes []*object.Node, source string) bool {
 	ctx, cancel := context.WithTimeout(ctx, lacksTimeout)
 	defer cancel()
 	self := a.Swarm.Info(ctx).NodeID
-	lacks := make([]bool, len(nodes))
-	var asking errgroup.Group
-	asking.SetLimit(lacksParallel)
-	for i, id := range nodes {
-		if id == self {
-			lacks[i] = a.DockerPaths.Lacks(source)
-			continue
+	answers := remote.Each(nodes, func(n *object.Node) (bool, error) {
+		if n.ID == self {
+			return a.DockerPaths.Lacks(source), nil
 		}
-		asking.Go(func() (err error) {
-			lacks[i], err = remote.Get[bool](ctx, a.Nodes, id, lacksPath+source, httpapi.MaxJSON)
-			return err
-		})
-	}
-	return asking.Wait() == nil && len(nodes) > 0 && !slices.Contains(lacks, false)
+		return remote.Get[bool](ctx, a.Nodes, n.ID, lacksPath+source, httpapi.MaxJSON)
+	})
+	mayHave := func(lacks remote.Answer[bool]) bool { return lacks.Err != nil || !lacks.Value }
+	return len(nodes) > 0 && !slices.ContainsFunc(answers, mayHave)
 }

@@ -7,9 +7,6 @@ import (
 	"maps"
 	"path"
 	"slices"
-	"sync"
-
-	"golang.org/x/sync/errgroup"
 
 	"skep/admin"
 	"skep/admin/api"
@@ -112,28 +109,19 @@ func (ed *Editor) MissingPaths(ctx context.Context, s *store.Snapshot, services 
 	ctx, cancel := context.WithTimeout(ctx, localTimeout)
 	defer cancel()
 	self := ed.State.Swarm.Info(ctx).NodeID
-	var mu sync.Mutex
-	missing := map[string][]string{}
-	var g errgroup.Group
-	g.SetLimit(parallel)
-	for n := range s.Nodes.All() {
-		if !volumes.Up(s, n.ID) {
-			continue
+	up := slices.DeleteFunc(slices.Collect(s.Nodes.All()), func(n *object.Node) bool { return !volumes.Up(s, n.ID) })
+	answers := remote.Each(up, func(n *object.Node) (api.HostPaths, error) {
+		if n.ID == self {
+			return existingPaths(dockerpath.Node{}, asked), nil
 		}
-		g.Go(func() (err error) {
-			var has api.HostPaths
-			if n.ID == self {
-				has = existingPaths(dockerpath.Node{}, asked)
-			} else if has, err = remote.Post[api.HostPaths](ctx, ed.Nodes, n.ID, api.HostPathsPath, api.HostPathsRequest{Paths: asked}); err != nil {
-				return err
-			}
-			mu.Lock()
-			defer mu.Unlock()
-			missing[n.ID] = slices.DeleteFunc(slices.Clone(asked), func(source string) bool { return slices.Contains(has.Existing, source) })
-			return nil
-		})
+		return remote.Post[api.HostPaths](ctx, ed.Nodes, n.ID, api.HostPathsPath, api.HostPathsRequest{Paths: asked})
+	})
+	missing := map[string][]string{}
+	for _, answer := range answers {
+		if answer.Err == nil {
+			missing[answer.Node.ID] = slices.DeleteFunc(slices.Clone(asked), func(source string) bool { return slices.Contains(answer.Value.Existing, source) })
+		}
 	}
-	_ = g.Wait() // the node that has failed has no entry
 	return missing
 }
 

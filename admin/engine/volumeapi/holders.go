@@ -4,14 +4,13 @@ import (
 	"context"
 	"net/http"
 	"slices"
-	"sync"
-
-	"golang.org/x/sync/errgroup"
 
 	"skep/admin/api"
 	"skep/admin/engine/httpapi"
+	"skep/admin/engine/remote"
 	"skep/store"
 	"skep/store/homes"
+	"skep/store/object"
 	"skep/store/volumes"
 )
 
@@ -28,31 +27,25 @@ func (a *API) listHolders(w http.ResponseWriter, r *http.Request) error {
 
 // Holders asks the nodes which of them have local volumes with these names.
 func (a *API) Holders(ctx context.Context, s *store.Snapshot, names []string) api.VolumeHolders {
+	answers := remote.Each(slices.Collect(s.Nodes.All()), func(n *object.Node) (map[string]localVolume, error) {
+		if !volumes.Up(s, n.ID) || !hasVolumes(n) {
+			return nil, remote.ErrNoAnswer
+		}
+		return a.localOn(ctx, s, n.ID)
+	})
 	reply := api.VolumeHolders{Nodes: map[string][]string{}}
-	var mu sync.Mutex
-	var g errgroup.Group
-	g.SetLimit(parallel)
-	for n := range s.Nodes.All() {
-		g.Go(func() error {
-			var local map[string]localVolume // stays nil if the node does not answer
-			if volumes.Up(s, n.ID) && hasVolumes(n) {
-				local, _ = a.localOn(ctx, s, n.ID) // an error leaves local nil
+	for _, answer := range answers {
+		n, local := answer.Node, answer.Value // local is nil if the node does not answer
+		if local == nil {
+			reply.Unheard = append(reply.Unheard, n.ID)
+		}
+		for _, name := range names {
+			_, reported := local[name]
+			recorded := local == nil && slices.Contains(homes.Marked(n), name)
+			if reported || recorded {
+				reply.Nodes[name] = append(reply.Nodes[name], n.ID)
 			}
-			mu.Lock()
-			defer mu.Unlock()
-			if local == nil {
-				reply.Unheard = append(reply.Unheard, n.ID)
-			}
-			for _, name := range names {
-				_, reported := local[name]
-				recorded := local == nil && slices.Contains(homes.Marked(n), name)
-				if reported || recorded {
-					reply.Nodes[name] = append(reply.Nodes[name], n.ID)
-				}
-			}
-			return nil
-		})
+		}
 	}
-	_ = g.Wait() // none fails
 	return reply
 }

@@ -26,8 +26,6 @@ const (
 	localPath = "/skep/local-volumes"
 	// localTimeout limits how long one node takes to name its local volumes.
 	localTimeout = 5 * time.Second
-	// parallel is how many nodes are asked at a time.
-	parallel = 64
 	// maxLocalList limits a node's reply, in bytes.
 	maxLocalList = 32 << 20
 )
@@ -95,7 +93,7 @@ func (ed *Editor) checkNames(ctx context.Context, s *store.Snapshot, names []str
 	}
 	self := ed.State.Swarm.Info(ctx).NodeID
 	g, ctx := errgroup.WithContext(ctx)
-	g.SetLimit(parallel)
+	g.SetLimit(remote.Parallel)
 	for n := range s.Nodes.All() {
 		wouldAnswer := volumes.Up(s, n.ID) && hasVolumes(n)
 		canBeAsked := n.ID == self || wouldAnswer && ed.Nodes.CanConnect()

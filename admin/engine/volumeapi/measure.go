@@ -7,6 +7,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"skep/admin/api"
+	"skep/admin/engine/remote"
 	"skep/store"
 	"skep/store/volumes"
 )
@@ -31,7 +32,7 @@ func (a *API) measure(ctx context.Context, s *store.Snapshot, list []api.Volume)
 		byHome[v.HomeID][v.ID] = v
 	}
 	var g errgroup.Group
-	g.SetLimit(parallel)
+	g.SetLimit(remote.Parallel)
 	for node, byID := range byHome {
 		if a.Pieces == nil || !volumes.Up(s, node) {
 			continue

@@ -3,15 +3,14 @@ package volumeapi
 import (
 	"cmp"
 	"context"
+	"errors"
 	"net/http"
 	"slices"
-	"sync"
 	"time"
-
-	"golang.org/x/sync/errgroup"
 
 	"skep/admin/api"
 	"skep/admin/engine/httpapi"
+	"skep/admin/engine/remote"
 	"skep/store"
 	"skep/store/homes"
 	"skep/store/object"
@@ -49,44 +48,38 @@ type inventory struct {
 
 // survey asks all nodes for their pieces.
 func (a *API) survey(ctx context.Context, s *store.Snapshot, m Measured) inventory {
-	var mu sync.Mutex
-	var g errgroup.Group
-	g.SetLimit(parallel)
+	answers := remote.Each(slices.Collect(s.Nodes.All()), func(n *object.Node) ([]volumes.Piece, error) {
+		return a.piecesOn(ctx, s, n, m)
+	})
 	f := inventory{unheard: map[string]string{}}
-	for n := range s.Nodes.All() {
-		g.Go(func() error {
-			pieces, why := a.piecesOn(ctx, s, n, m)
-			mu.Lock()
-			defer mu.Unlock()
-			f.pieces = append(f.pieces, pieces...)
-			if why != "" {
-				f.unheard[n.ID] = why
-			}
-			return nil
-		})
+	for _, answer := range answers {
+		f.pieces = append(f.pieces, answer.Value...)
+		if answer.Err != nil {
+			f.unheard[answer.Node.ID] = answer.Err.Error()
+		}
 	}
-	_ = g.Wait() // none fails
 	slices.SortStableFunc(f.pieces, func(a, b volumes.Piece) int { return cmp.Compare(a.Node, b.Node) })
 	return f
 }
 
-// piecesOn returns the pieces of one node. If the node cannot be asked, unheard says why.
-func (a *API) piecesOn(ctx context.Context, s *store.Snapshot, n *object.Node, m Measured) (pieces []volumes.Piece, unheard string) {
+// piecesOn returns the pieces of one node. If the node cannot be asked, it returns the recorded pieces, and an error
+// that says why.
+func (a *API) piecesOn(ctx context.Context, s *store.Snapshot, n *object.Node, m Measured) ([]volumes.Piece, error) {
 	switch {
 	case !volumes.Up(s, n.ID):
-		return volumes.Recorded(s, n.ID), "it is " + string(n.Status.State)
+		return volumes.Recorded(s, n.ID), errors.New("it is " + string(n.Status.State))
 	case !hasVolumes(n):
-		return nil, "its version of Skep cannot list volume data"
+		return nil, errors.New("its version of Skep cannot list volume data")
 	case a.Pieces == nil:
-		return volumes.Recorded(s, n.ID), ""
+		return volumes.Recorded(s, n.ID), nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, piecesTimeout)
 	defer cancel()
 	pieces, err := a.Pieces(ctx, n.ID, m)
 	if err != nil {
-		return volumes.Recorded(s, n.ID), err.Error()
+		return volumes.Recorded(s, n.ID), err
 	}
-	return pieces, ""
+	return pieces, nil
 }
 
 func (f inventory) unheardNodes(s *store.Snapshot) (list []api.Unheard) {
