@@ -29,7 +29,8 @@ func (a *API) showHistory(w http.ResponseWriter, r *http.Request) error {
 		if err != nil {
 			return httpapi.Invalid("parameter after: %.40q is not a version number", text)
 		}
-		if err = a.awaitChange(r.Context(), name, after); err != nil {
+		hasChanged := func(s *store.Snapshot) bool { return versionOf(s.History(name)) != after }
+		if _, err = a.State.Await(r.Context(), longestWait, hasChanged); err != nil {
 			return err
 		}
 	}
@@ -90,27 +91,6 @@ func versionOf(releases []*object.Release) (version uint64) {
 		version = max(version, r.Version.Index)
 	}
 	return version
-}
-
-// awaitChange returns when a stack's releases have another version, or after [longestWait].
-func (a *API) awaitChange(ctx context.Context, name string, version uint64) error {
-	ctx, cancel := context.WithTimeout(ctx, longestWait)
-	defer cancel()
-	state, err := a.State.Swarm.Store(ctx)
-	if err != nil {
-		return err
-	}
-	for {
-		ch := state.Since(0)
-		if versionOf(ch.Snapshot.History(name)) != version {
-			return nil
-		}
-		select {
-		case <-ch.Changed:
-		case <-ctx.Done():
-			return nil
-		}
-	}
 }
 
 // whyNotStored says why the swarm's level is too low for releases, or returns "".

@@ -157,25 +157,17 @@ func checkDemotion(s *store.Snapshot, n *object.Node) error {
 // awaitDemotion waits until a demoted node is no longer a replica, or returns an
 // error after a while.
 func (a *ClusterAPI) awaitDemotion(ctx context.Context, ref string) error {
-	ctx, cancel := context.WithTimeout(ctx, demotionTimeout)
-	defer cancel()
-	p, err := a.Swarm.Store(ctx)
-	if err != nil {
+	isSettled := func(s *store.Snapshot) bool {
+		n, err := s.Nodes.Find(ref)
+		return err != nil || n.Spec.Role == swarm.NodeRoleManager || n.ManagerStatus == nil // removeNode replies with the reason
+	}
+	s, err := a.State.Await(ctx, demotionTimeout, isSettled)
+	if err != nil || isSettled(s) {
 		return err
 	}
-	for {
-		ch := p.Since(p.Snapshot().Index)
-		n, err := ch.Snapshot.Nodes.Find(ref)
-		if err != nil || n.Spec.Role == swarm.NodeRoleManager || n.ManagerStatus == nil {
-			return nil // removeNode replies with the reason
-		}
-		select {
-		case <-ch.Changed:
-		case <-ctx.Done():
-			return errkind.Errorf(errdefs.ErrFailedPrecondition,
-				"node %s was demoted, but is still a member of the raft cluster: the other managers cannot keep a quorum without it yet. Try again later", n.ID)
-		}
-	}
+	n, _ := s.Nodes.Find(ref) // isSettled has found it
+	return errkind.Errorf(errdefs.ErrFailedPrecondition,
+		"node %s was demoted, but is still a member of the raft cluster: the other managers cannot keep a quorum without it yet. Try again later", n.ID)
 }
 
 func (a *ClusterAPI) removeNode(_ http.ResponseWriter, r *http.Request) error {

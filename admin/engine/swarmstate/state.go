@@ -89,6 +89,28 @@ func Stale(ctx context.Context) bool {
 	return ok && reply.Header().Get(staleHeader) != ""
 }
 
+// Await returns the first state for which done reports true. If there is none within the timeout, or ctx ends, it
+// returns the last state that it has seen.
+func (st *State) Await(ctx context.Context, timeout time.Duration, done func(*store.Snapshot) bool) (*store.Snapshot, error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	p, err := st.Swarm.Store(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for {
+		ch := p.Since(0)
+		if done(ch.Snapshot) {
+			return ch.Snapshot, nil
+		}
+		select {
+		case <-ch.Changed:
+		case <-ctx.Done():
+			return ch.Snapshot, nil
+		}
+	}
+}
+
 // Change plans a transaction on the current state and proposes it. If another
 // change came first, it plans again on the new state. plan itself must refuse an
 // update whose client named an older version. A change that needs a higher format

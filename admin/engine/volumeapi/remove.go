@@ -48,27 +48,21 @@ func (m Merged) remove(ctx context.Context, id string) error {
 }
 
 func (m Merged) awaitRemoval(ctx context.Context, id string) error {
-	ctx, cancel := context.WithTimeout(ctx, removeTimeout)
-	defer cancel()
-	p, err := m.State.Swarm.Store(ctx)
+	s, err := m.State.Await(ctx, removeTimeout, func(s *store.Snapshot) bool {
+		v, ok := s.Volumes.Get(id)
+		return !ok || v.Error != ""
+	})
 	if err != nil {
 		return err
 	}
-	for {
-		ch := p.Since(p.Snapshot().Index)
-		v, ok := ch.Snapshot.Volumes.Get(id)
-		switch {
-		case !ok:
-			return nil
-		case v.Error != "":
-			return conflict("volume %s is not removed yet, and the swarm keeps trying: %s", v.Name, v.Error)
-		}
-		select {
-		case <-ch.Changed:
-		case <-ctx.Done():
-			return conflict("volume %s is not removed yet: it will be removed once %s has deleted its data", v.Name, volumes.NodeName(ch.Snapshot, v.Home))
-		}
+	v, ok := s.Volumes.Get(id)
+	switch {
+	case !ok:
+		return nil
+	case v.Error != "":
+		return conflict("volume %s is not removed yet, and the swarm keeps trying: %s", v.Name, v.Error)
 	}
+	return conflict("volume %s is not removed yet: it will be removed once %s has deleted its data", v.Name, volumes.NodeName(s, v.Home))
 }
 
 // CheckNodeRemoval refuses to remove a node that is the home of volumes, or has the last copy of some.
