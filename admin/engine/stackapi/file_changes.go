@@ -9,6 +9,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/admin/api"
+	"skep/admin/engine/swarmstate"
 	"skep/store"
 	"skep/store/object"
 )
@@ -19,10 +20,8 @@ import (
 // digests returns the digests of a stack's services, by their names.
 func digests(s *store.Snapshot, name string) map[string]string {
 	all := map[string]string{}
-	for o := range s.Services.All() {
-		if !o.PendingDelete && o.Spec.Labels[api.StackLabel] == name {
-			all[o.Spec.Name] = specDigest(o.Spec)
-		}
+	for service, spec := range swarmstate.StackSpecs(s, name) {
+		all[service] = specDigest(spec)
 	}
 	return all
 }

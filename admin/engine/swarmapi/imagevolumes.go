@@ -6,7 +6,6 @@ import (
 
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/registry"
-	"github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/api/types/volume"
 
 	"skep/admin/api"
@@ -46,7 +45,7 @@ func (a *API) declaredVolumes(ctx context.Context, image string, auth *registry.
 
 // swarmFor returns the facts about the swarm that the translation of the Compose file of the stack name depends on.
 func (a *API) swarmFor(ctx context.Context, s *store.Snapshot, name string, logins api.RegistryLogins) *api.StackSwarm {
-	known := &api.StackSwarm{Services: map[string]swarm.ServiceSpec{}, Decided: swarmstate.Decisions(s, name), UpToDate: true}
+	known := &api.StackSwarm{Services: swarmstate.StackSpecs(s, name), Decided: swarmstate.Decisions(s, name), UpToDate: true}
 	known.ImageVolumes = func(image string) ([]string, error) { return a.declaredVolumes(ctx, image, logins.For(image)) }
 	known.LastFile = func() string { return s.StackFile(name) }
 	known.HasVolume = func(name string) (ofSwarm, local bool) {
@@ -55,11 +54,6 @@ func (a *API) swarmFor(ctx context.Context, s *store.Snapshot, name string, logi
 	known.Holders = func(names []string) api.VolumeHolders { return a.Volumes.Holders(ctx, s, names) }
 	for v := range s.Volumes.All() {
 		known.Volumes = append(known.Volumes, volume.Volume{Name: v.Name, Labels: v.Labels, Options: v.Options})
-	}
-	for o := range s.Services.All() {
-		if !o.PendingDelete && o.Spec.Labels[api.StackLabel] == name {
-			known.Services[o.Spec.Name] = o.Spec
-		}
 	}
 	for n := range s.Nodes.All() {
 		known.Nodes = append(known.Nodes, n.Node)

@@ -54,10 +54,7 @@ func (p *stackPlanner) addServices(ctx context.Context, want release.Wanted) (pl
 
 // checkData refuses specs with which a service would start without its data.
 func checkData(s *store.Snapshot, stack string, specs []swarm.ServiceSpec) error {
-	change := release.Succession{Stack: stack, Running: map[string]swarm.ServiceSpec{}, Wanted: specs}
-	for _, live := range swarmstate.Stack(s, stack).Services {
-		change.Running[live.Spec.Name] = live.Spec
-	}
+	change := release.Succession{Stack: stack, Running: swarmstate.StackSpecs(s, stack), Wanted: specs}
 	var losses []string
 	for _, l := range change.Losses() {
 		losses = append(losses, l.String())

@@ -1,8 +1,6 @@
 package swarmstate
 
 import (
-	"github.com/moby/moby/api/types/swarm"
-
 	"skep/admin/api"
 	"skep/store"
 	"skep/store/object"
@@ -15,13 +13,7 @@ func Decisions(s *store.Snapshot, stack string) object.Decisions {
 	if ok && stored.ReadAs != "" {
 		return object.Copy(stored.Decisions)
 	}
-	running := map[string]swarm.ServiceSpec{}
-	for o := range s.Services.All() {
-		if !o.PendingDelete && o.Spec.Labels[api.StackLabel] == stack {
-			running[o.Spec.Name] = o.Spec
-		}
-	}
-	decided := api.DecisionsOf(running)
+	decided := api.DecisionsOf(StackSpecs(s, stack))
 	if ok { // the stack was removed, and has left data on nodes
 		decided.Mounts = object.Copy(stored.Mounts)
 	}

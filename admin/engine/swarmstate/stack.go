@@ -49,6 +49,17 @@ func Stack(s *store.Snapshot, name string) release.State {
 	return state
 }
 
+// StackSpecs returns the specs of a stack's services by their names, without the services that are being removed.
+func StackSpecs(s *store.Snapshot, name string) map[string]swarm.ServiceSpec {
+	specs := map[string]swarm.ServiceSpec{}
+	for o := range s.Services.All() {
+		if !o.PendingDelete && o.Spec.Labels[api.StackLabel] == name {
+			specs[o.Spec.Name] = o.Spec
+		}
+	}
+	return specs
+}
+
 // rotated returns the IDs of the secrets that a stack has from "secret update". A deploy stores its secrets before its
 // release, so they are those that are younger than a deploy that has them. That need not be the last one: a service
 // keeps its secret through a deploy that fails or is rolled back.
