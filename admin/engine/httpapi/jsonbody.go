@@ -5,9 +5,6 @@ import (
 	"encoding/json"
 	"reflect"
 
-	"github.com/containerd/errdefs"
-
-	"skep/store/errkind"
 	"skep/store/object"
 )
 
@@ -27,13 +24,13 @@ func ParseJSON[T any](text []byte) (v T, err error) {
 	}
 	s := scanner{text: text}
 	if err = s.value(reflect.TypeFor[T](), limitOf(""), 0); err != nil {
-		return v, invalid("%v", err)
+		return v, Invalid("%v", err)
 	}
 	if s.size > object.MaxSpec {
-		return v, invalid("spec has at least %d bytes, more than %d", s.size, object.MaxSpec)
+		return v, Invalid("spec has at least %d bytes, more than %d", s.size, object.MaxSpec)
 	}
 	if err = json.Unmarshal(text, &v); err != nil {
-		return v, invalid("invalid JSON: %v", err)
+		return v, Invalid("invalid JSON: %v", err)
 	}
 	return v, nil
 }
@@ -41,16 +38,16 @@ func ParseJSON[T any](text []byte) (v T, err error) {
 func checkSyntax(text []byte) error {
 	switch {
 	case len(text) > MaxJSON:
-		return invalid("request body larger than %d bytes", MaxJSON)
+		return Invalid("request body larger than %d bytes", MaxJSON)
 	case len(bytes.TrimSpace(text)) == 0:
-		return invalid("invalid JSON: got EOF while reading request body")
+		return Invalid("invalid JSON: got EOF while reading request body")
 	case json.Valid(text):
 		return nil
 	}
 	if err := json.NewDecoder(bytes.NewReader(text)).Decode(new(json.RawMessage)); err != nil {
-		return invalid("invalid JSON: %v", err)
+		return Invalid("invalid JSON: %v", err)
 	}
-	return invalid("unexpected content after JSON")
+	return Invalid("unexpected content after JSON")
 }
 
 // limit holds for a field, down to the next struct.
@@ -72,8 +69,4 @@ func limitOf(field string) limit {
 		return limit{elements, pairs, text, true}
 	}
 	return limit{elements, pairs, text, false}
-}
-
-func invalid(format string, args ...any) error {
-	return errkind.Errorf(errdefs.ErrInvalidArgument, format, args...)
 }

@@ -7,12 +7,13 @@ import (
 	"slices"
 	"strings"
 
+	"skep/admin/engine/httpapi"
 	"skep/store/object"
 )
 
 // build passes a build with constraints or affinities among its arguments to a node that satisfies
 // them. Others are left to local, the manager's own handler.
-func (p *API) build(local http.Handler) handler {
+func (p *API) build(local http.Handler) httpapi.Handler {
 	return func(w http.ResponseWriter, r *http.Request) error {
 		query := r.URL.Query()
 		expressions, args := takeExpressions(query.Get("buildargs"))

@@ -10,6 +10,7 @@ import (
 	"github.com/distribution/reference"
 	"github.com/moby/moby/api/types/mount"
 
+	"skep/admin/engine/httpapi"
 	"skep/store/object"
 )
 
@@ -31,7 +32,7 @@ type expression struct {
 func parseExpression(text string) (e expression, err error) {
 	m := regexp.MustCompile(`^\s*([\w./-]+)\s*(==|!=)\s*(~?)([^~=\s].*?)\s*$`).FindStringSubmatch(text)
 	if m == nil {
-		return e, invalid("expected KEY==VALUE or KEY!=VALUE; put ~ before VALUE to make it a preference")
+		return e, httpapi.Invalid("expected KEY==VALUE or KEY!=VALUE; put ~ before VALUE to make it a preference")
 	}
 	e = expression{key: m[1], operator: m[2], soft: m[3] != "", value: m[4]}
 	expr := "(?i)^" + strings.ReplaceAll(regexp.QuoteMeta(e.value), `\*`, ".*") + "$"

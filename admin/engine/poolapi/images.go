@@ -82,7 +82,7 @@ func (p *API) onImage(w http.ResponseWriter, r *http.Request) error {
 	ref, verb := path.Dir(r.PathValue("name")), path.Base(r.PathValue("name"))
 	if tag := r.URL.Query().Get("tag"); verb == "push" && !strings.Contains(path.Base(ref), ":") {
 		if tag == "" {
-			return invalid("cannot push all tags through the pool, because they may be on different nodes: specify one tag")
+			return httpapi.Invalid("cannot push all tags through the pool, because they may be on different nodes: specify one tag")
 		}
 		ref += ":" + tag
 	}

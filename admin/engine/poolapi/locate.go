@@ -6,6 +6,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"skep/admin/engine/httpapi"
 	"skep/admin/engine/remote"
 	"skep/store/errkind"
 	"skep/store/object"
@@ -34,7 +35,7 @@ func splitRef(ref string) (node, name string) {
 func (p *API) locate(ctx context.Context, ref string) (Located, error) {
 	node, name := splitRef(ref)
 	if name == "" {
-		return Located{}, invalid("invalid container name or ID: value is empty")
+		return Located{}, httpapi.Invalid("invalid container name or ID: value is empty")
 	}
 	if node == "" {
 		p.mu.Lock()
@@ -101,7 +102,7 @@ func SelectContainers(hosts []Host, keep func(ContainerInfo) bool) (found []Loca
 }
 
 func ambiguous(ref string, names []string) error {
-	return invalid("%s is ambiguous: use one of %s", ref, strings.Join(names, ", "))
+	return httpapi.Invalid("%s is ambiguous: use one of %s", ref, strings.Join(names, ", "))
 }
 
 // missing returns the error for something that no node has. It names the nodes that could not

@@ -81,8 +81,6 @@ type API struct {
 	nodeOf map[string]string // guarded by mu: node IDs by container ID, a cache
 }
 
-type handler = func(http.ResponseWriter, *http.Request) error
-
 // New returns the API of the pool.
 func New(c Config) (*API, error) {
 	p := &API{cfg: c, nodeOf: map[string]string{}}
@@ -134,8 +132,8 @@ func (p *API) routes() []admin.Route {
 }
 
 // handler returns nil for a route that the manager answers as it does outside the pool.
-func (p *API) handler(route admin.Route) handler {
-	h := map[string]handler{
+func (p *API) handler(route admin.Route) httpapi.Handler {
+	h := map[string]httpapi.Handler{
 		"GET /info":                       p.info,
 		"GET /events":                     p.events,
 		"GET /system/df":                  notPooled,
@@ -181,8 +179,4 @@ func (p *API) handler(route admin.Route) handler {
 
 func notPooled(_ http.ResponseWriter, r *http.Request) error {
 	return errkind.Errorf(errdefs.ErrNotImplemented, "the pool does not support %s: use the API of one node", r.Pattern)
-}
-
-func invalid(format string, args ...any) error {
-	return errkind.Errorf(errdefs.ErrInvalidArgument, format, args...)
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/distribution/reference"
 	"github.com/moby/moby/api/types/jsonstream"
 
+	"skep/admin/engine/httpapi"
 	"skep/admin/engine/remote"
 	"skep/exec/imagetag"
 	"skep/store/object"
@@ -21,7 +22,7 @@ import (
 
 // pullImage pulls on all nodes, and reports a line for each. It fails if no node has got the
 // image. An import is left to local, the manager's own handler.
-func (p *API) pullImage(local http.Handler) handler {
+func (p *API) pullImage(local http.Handler) httpapi.Handler {
 	return func(w http.ResponseWriter, r *http.Request) error {
 		if r.URL.Query().Get("fromSrc") != "" {
 			local.ServeHTTP(w, r)
@@ -121,7 +122,7 @@ func (p *API) refreshImage(ctx context.Context, n *object.Node, s *Spec) {
 func (p *API) fetchImage(ctx context.Context, n *object.Node, ref, platform string) error {
 	named, err := reference.ParseDockerRef(ref)
 	if err != nil {
-		return invalid("invalid reference format: %v", err)
+		return httpapi.Invalid("invalid reference format: %v", err)
 	}
 	found, err := p.cfg.Images.Distribution(ctx, ref, nil)
 	if err != nil {

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"skep/admin/engine/httpapi"
 	"skep/store"
 	"skep/store/object"
 )
@@ -63,7 +64,7 @@ func (rec *Record) Observe(inv Inventory) {
 
 func (p *API) addRecord(ctx context.Context, rec *Record) error {
 	if len(rec.Request) > maxRecord {
-		return invalid("the container's settings are larger than %d bytes", maxRecord)
+		return httpapi.Invalid("the container's settings are larger than %d bytes", maxRecord)
 	}
 	s, err := p.cfg.Swarm.Store(ctx)
 	if err != nil {

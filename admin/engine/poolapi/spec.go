@@ -10,6 +10,8 @@ import (
 	"github.com/containerd/platforms"
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/swarm"
+
+	"skep/admin/engine/httpapi"
 )
 
 // The labels are those of the first Swarm. All but the ID are lists in JSON.
@@ -41,10 +43,10 @@ type Spec struct {
 func ParseSpec(body []byte, id, name, platform string) (*Spec, error) {
 	s := &Spec{Name: strings.TrimPrefix(name, "/"), platform: platform}
 	if err := json.Unmarshal(body, &s.CreateRequest); err != nil {
-		return nil, invalid("invalid JSON: %v", err)
+		return nil, httpapi.Invalid("invalid JSON: %v", err)
 	}
 	if s.Config == nil {
-		return nil, invalid("config cannot be empty in order to create a container")
+		return nil, httpapi.Invalid("config cannot be empty in order to create a container")
 	}
 	s.HostConfig = cmp.Or(s.HostConfig, &container.HostConfig{})
 	if s.Labels == nil {
@@ -67,7 +69,7 @@ func ParseSpec(body []byte, id, name, platform string) (*Spec, error) {
 func (s *Spec) take(prefix, label string, add func(string) error) error {
 	var list []string
 	if text, ok := s.Labels[label]; ok && json.Unmarshal([]byte(text), &list) != nil {
-		return invalid(`invalid label %s=%s: expected a JSON list, such as ["a==b"]`, label, text)
+		return httpapi.Invalid(`invalid label %s=%s: expected a JSON list, such as ["a==b"]`, label, text)
 	}
 	s.Env = slices.DeleteFunc(s.Env, func(v string) bool {
 		entry, ok := strings.CutPrefix(v, prefix)
@@ -78,7 +80,7 @@ func (s *Spec) take(prefix, label string, add func(string) error) error {
 	})
 	for _, entry := range list {
 		if err := add(entry); err != nil {
-			return invalid("invalid %s%s: %v", prefix, entry, err)
+			return httpapi.Invalid("invalid %s%s: %v", prefix, entry, err)
 		}
 	}
 	text, err := json.Marshal(list)
@@ -91,7 +93,7 @@ func (s *Spec) take(prefix, label string, add func(string) error) error {
 func (s *Spec) setPolicy(policy string) error {
 	s.reschedule = policy == "on-node-failure"
 	if !s.reschedule && policy != "off" {
-		return invalid("want on-node-failure or off")
+		return httpapi.Invalid("want on-node-failure or off")
 	}
 	return nil
 }
@@ -102,7 +104,7 @@ func (s *Spec) parsePlatform() error {
 	}
 	p, err := platforms.Parse(s.platform)
 	if err != nil {
-		return invalid("invalid platform: %v", err)
+		return httpapi.Invalid("invalid platform: %v", err)
 	}
 	s.Platforms = []swarm.Platform{{OS: p.OS, Architecture: p.Architecture}}
 	return nil
@@ -113,7 +115,7 @@ func (s *Spec) parsePlatform() error {
 func withFields(object []byte, fields document) ([]byte, error) {
 	var sent map[string]json.RawMessage
 	if err := json.Unmarshal(object, &sent); err != nil {
-		return nil, invalid("invalid JSON: %v", err)
+		return nil, httpapi.Invalid("invalid JSON: %v", err)
 	}
 	replaced, all := slices.Collect(maps.Keys(fields)), maps.Clone(fields)
 	for key, value := range sent {
