@@ -146,7 +146,7 @@ func networkServices(s *store.Snapshot, n *object.Network) map[string]network.Se
 		}
 		if n.Spec.Ingress {
 			for _, p := range o.Endpoint.Ports {
-				if swarmstate.ModeOfPort(p) == swarm.PortConfigPublishModeIngress {
+				if object.InMesh(p) {
 					info.Ports = append(info.Ports, fmt.Sprintf("Target: %d, Publish: %d", p.TargetPort, p.PublishedPort))
 				}
 			}

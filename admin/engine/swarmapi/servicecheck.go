@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/containerd/errdefs"
-	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/admin/engine/httpapi"
@@ -185,17 +184,10 @@ func missing(kind string, names []string) error {
 // checkPorts refuses ports that another service publishes. Two services may
 // publish the same port in host mode: the scheduler puts them on different nodes.
 func checkPorts(s *store.Snapshot, id string, endpoint *swarm.EndpointSpec) error {
-	if endpoint == nil {
-		return nil
-	}
-	type port struct {
-		number   uint32
-		protocol network.IPProtocol
-	}
-	wanted := map[port]swarm.PortConfigPublishMode{}
-	for _, p := range endpoint.Ports {
+	wanted := map[publishedPort]swarm.PortConfigPublishMode{}
+	for _, p := range object.PortsOf(endpoint) {
 		if p.PublishedPort != 0 {
-			wanted[port{p.PublishedPort, protocolOf(p)}] = swarmstate.ModeOfPort(p)
+			wanted[publishedOf(p)] = p.PublishMode
 		}
 	}
 	if len(wanted) == 0 {
@@ -206,13 +198,9 @@ func checkPorts(s *store.Snapshot, id string, endpoint *swarm.EndpointSpec) erro
 			continue
 		}
 		// The allocated ports include those that the spec asks for.
-		ports := other.Endpoint.Ports
-		if other.Spec.EndpointSpec != nil {
-			ports = append(slices.Clip(ports), other.Spec.EndpointSpec.Ports...)
-		}
-		for _, p := range ports {
-			mode, clash := wanted[port{p.PublishedPort, protocolOf(p)}]
-			has := swarmstate.ModeOfPort(p)
+		for _, p := range slices.Concat(other.Endpoint.Ports, object.PortsOf(other.Spec.EndpointSpec)) {
+			mode, clash := wanted[publishedOf(p)]
+			has := p.PublishMode
 			if !clash || mode == swarm.PortConfigPublishModeHost && has == mode {
 				continue
 			}
@@ -224,13 +212,6 @@ func checkPorts(s *store.Snapshot, id string, endpoint *swarm.EndpointSpec) erro
 		}
 	}
 	return nil
-}
-
-func protocolOf(p swarm.PortConfig) network.IPProtocol {
-	if p.Protocol == "" {
-		return network.TCP
-	}
-	return p.Protocol
 }
 
 // pinsForClient reports whether the client expects the server to pin images.

@@ -182,7 +182,7 @@ type publishedPort struct {
 }
 
 func publishedOf(p swarm.PortConfig) publishedPort {
-	return publishedPort{p.PublishedPort, protocolOf(p)}
+	return publishedPort{p.PublishedPort, cmp.Or(p.Protocol, network.TCP)}
 }
 
 // checkOwnPorts refuses a port that an earlier service of the same file publishes.
@@ -192,7 +192,7 @@ func checkOwnPorts(spec swarm.ServiceSpec, earlier []swarm.ServiceSpec) error {
 			for _, own := range object.PortsOf(spec.EndpointSpec) {
 				onOtherNodes := !object.InMesh(own) && !object.InMesh(theirs)
 				if own.PublishedPort != 0 && publishedOf(own) == publishedOf(theirs) && !onOtherNodes {
-					return httpapi.Invalid("port %d/%s is published by service %s too", own.PublishedPort, protocolOf(own), other.Name)
+					return httpapi.Invalid("port %d/%s is published by service %s too", own.PublishedPort, publishedOf(own).protocol, other.Name)
 				}
 			}
 		}

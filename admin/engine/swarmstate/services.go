@@ -107,15 +107,5 @@ func IsDown(s *store.Snapshot, node string) bool {
 // NeedsIngress reports whether a service publishes ports on all nodes, or has HTTP routes.
 func NeedsIngress(spec swarm.ServiceSpec) bool {
 	routes, _ := httpspec.Parse(spec.Labels) // wrong labels give none
-	return len(routes) > 0 || spec.EndpointSpec != nil && slices.ContainsFunc(spec.EndpointSpec.Ports, func(p swarm.PortConfig) bool {
-		return ModeOfPort(p) == swarm.PortConfigPublishModeIngress
-	})
-}
-
-// ModeOfPort returns the mode in which a port is published. The default is ingress.
-func ModeOfPort(p swarm.PortConfig) swarm.PortConfigPublishMode {
-	if p.PublishMode == "" {
-		return swarm.PortConfigPublishModeIngress
-	}
-	return p.PublishMode
+	return len(routes) > 0 || slices.ContainsFunc(object.PortsOf(spec.EndpointSpec), object.InMesh)
 }
