@@ -247,7 +247,7 @@ func (a *API) updateService(w http.ResponseWriter, r *http.Request) error {
 		}
 		err = a.rollBack(r.Context(), s, old, version)
 	} else {
-		warnings, err = a.replaceSpec(r, s, version, spec, auth)
+		warnings, err = a.replaceSpec(r, s, old, version, spec, auth)
 	}
 	if err != nil {
 		return err
@@ -296,12 +296,7 @@ func (a *API) rollBack(ctx context.Context, seen *store.Snapshot, svc *object.Se
 }
 
 // replaceSpec updates a service to a new spec.
-func (a *API) replaceSpec(r *http.Request, s *store.Snapshot, version swarm.Version, spec swarm.ServiceSpec, auth *registry.AuthConfig) (warnings []string, err error) {
-	ref := r.PathValue("id")
-	old, err := swarmstate.FindService(s, ref)
-	if err != nil {
-		return nil, err
-	}
+func (a *API) replaceSpec(r *http.Request, s *store.Snapshot, old *object.Service, version swarm.Version, spec swarm.ServiceSpec, auth *registry.AuthConfig) (warnings []string, err error) {
 	if err := a.checkService(r.Context(), s, old.ID, &spec); err != nil {
 		return nil, err
 	}
@@ -338,7 +333,7 @@ func (a *API) replaceSpec(r *http.Request, s *store.Snapshot, version swarm.Vers
 	warnings = append(warnings, a.pinner(s, old, &spec, auth).settle(r)...)
 	warnings = append(warnings, a.requestWarnings(r.Context(), s, old, spec)...)
 	return warnings, a.State.Change(r.Context(), func(s *store.Snapshot, tx *store.Tx) error {
-		old, err := swarmstate.FindService(s, ref)
+		old, err := swarmstate.FindService(s, r.PathValue("id"))
 		if err != nil {
 			return err
 		}
