@@ -1,6 +1,7 @@
 package remote
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -226,10 +227,7 @@ func (cl *Client) connectError(r *http.Request, p containerLocation, err error) 
 }
 
 func notAvailable(n *object.Node, err error) error {
-	name := n.Description.Hostname
-	if name == "" {
-		name = n.ID
-	}
+	name := cmp.Or(n.Description.Hostname, n.ID)
 	// The kind of err does not matter to the client.
 	return errkind.Errorf(errdefs.ErrUnavailable, "node %s is not available: %v", name, err)
 }

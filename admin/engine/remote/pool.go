@@ -1,11 +1,8 @@
 package remote
 
 import (
-	"encoding/json"
 	"io"
 	"net/http"
-
-	"github.com/moby/moby/api/types/common"
 
 	"skep/admin/engine/httpapi"
 	"skep/store/errkind"
@@ -38,7 +35,5 @@ func (cl *Client) SendToPool(r *http.Request, n *object.Node) (io.ReadCloser, er
 		return resp.Body, nil
 	}
 	defer resp.Body.Close()
-	reply := common.ErrorResponse{Message: resp.Status}
-	_ = json.NewDecoder(io.LimitReader(resp.Body, httpapi.MaxJSON)).Decode(&reply) // else the status is the text
-	return nil, errkind.Errorf(httpapi.KindOf(resp.StatusCode), "%s", reply.Message)
+	return nil, errkind.Errorf(httpapi.KindOf(resp.StatusCode), "%v", replyError(resp))
 }
