@@ -80,13 +80,12 @@ func (a *API) listBackups(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	list, err := a.backupsOn(ctx, Draft{State: s}, a.reader(ctx, s, volumes.Named(s, name)), target, name)
+	repo, err := a.backupsOn(ctx, s, a.reader(ctx, s, volumes.Named(s, name)), target, name)
 	if err != nil {
 		return err
 	}
 	reply := []api.VolumeBackup{}
-	repo := newBackupList(s, name, list)
-	for _, b := range list {
+	for _, b := range repo.backups {
 		reply = append(reply, repo.view(b))
 	}
 	return httpapi.WriteJSON(w, http.StatusOK, reply)
@@ -200,11 +199,10 @@ func (a *API) resolveRestore(ctx context.Context, q restoration) (reply api.Volu
 	if err != nil {
 		return reply, from, err
 	}
-	list, err := a.backupsOn(ctx, Draft{State: s}, n.ID, target, q.source)
+	repo, err := a.backupsOn(ctx, s, n.ID, target, q.source)
 	if err != nil {
 		return reply, from, err
 	}
-	repo := newBackupList(s, q.source, list)
 	others := a.companions(ctx, s, repo.volume, n.ID, target)
 	b, passedOver, err := q.choose(repo, e.New, others)
 	from = []object.VolumeRestore{{Target: target, Volume: q.source, Snapshot: b.ID}}

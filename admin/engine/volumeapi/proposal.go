@@ -54,11 +54,10 @@ func (a *API) fallback(ctx context.Context, s *store.Snapshot, v *object.Volume)
 	if err := checkHasBackups(s, v); err != nil {
 		return volumes.Fallback{Err: err}
 	}
-	list, err := a.backupsOn(ctx, Draft{State: s}, a.State.Swarm.Info(ctx).NodeID, v.Target, v.Name)
+	repo, err := a.backupsOn(ctx, s, a.State.Swarm.Info(ctx).NodeID, v.Target, v.Name)
 	if err != nil {
 		return volumes.Fallback{Err: err}
 	}
-	repo := newBackupList(s, v.Name, list)
 	own := repo.only(repo.own)
 	if len(own) == 0 {
 		if v.Backup.Last != nil {

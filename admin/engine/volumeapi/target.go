@@ -74,8 +74,10 @@ func (ed *Editor) reader(ctx context.Context, s *store.Snapshot, v *object.Volum
 	return ed.State.Swarm.Info(ctx).NodeID
 }
 
-func (ed *Editor) backupsOn(ctx context.Context, d Draft, node, target, volume string) ([]object.Backup, error) {
-	return ed.askTarget(ctx, d, node, target, volume, false)
+// backupsOn has a node list the backups of a volume name on a target. After an error, the list has no backups.
+func (ed *Editor) backupsOn(ctx context.Context, s *store.Snapshot, node, target, name string) (backupList, error) {
+	backups, err := ed.askTarget(ctx, Draft{State: s}, node, target, name, false)
+	return newBackupList(s, name, backups), err
 }
 
 // tryTarget refuses a target that a volume cannot be backed up to.

@@ -34,8 +34,8 @@ func (a *API) companions(ctx context.Context, s *store.Snapshot, v *object.Volum
 		set = usage.Group(v) // In a new swarm, the volumes may get their backup options only after the restore.
 	}
 	for _, m := range set[1:] {
-		list, err := a.backupsOn(ctx, Draft{State: s}, node, target, m.Name)
-		c := companion{backupList: newBackupList(s, m.Name, list), err: err}
+		repo, err := a.backupsOn(ctx, s, node, target, m.Name)
+		c := companion{backupList: repo, err: err}
 		c.choices, _ = c.candidates(false, true) // A volume with nothing to choose from has no say in the instant.
 		all = append(all, c)
 	}

@@ -70,11 +70,10 @@ func (a *API) toVerify(ctx context.Context, name, prefix string) (string, error)
 	if prefix == "" && v.Backup.Last != nil {
 		return v.Backup.Last.ID, nil
 	}
-	list, err := a.backupsOn(ctx, Draft{State: s}, v.Home, v.Target, name)
+	repo, err := a.backupsOn(ctx, s, v.Home, v.Target, name)
 	if err != nil {
 		return "", err
 	}
-	repo := newBackupList(s, name, list)
 	if prefix == "" {
 		own := repo.only(repo.own)
 		if len(own) == 0 {
