@@ -161,9 +161,7 @@ func (a *FolderAPI) write(w http.ResponseWriter, r *http.Request) (err error) {
 	wrote := true
 	begin := func() {
 		begun = true
-		w.Header().Set("Content-Type", "application/json")
-		w.WriteHeader(http.StatusOK)
-		_ = http.NewResponseController(w).Flush() // the next write fails, too
+		_, _ = httpapi.Flushed(w, "application/json") // the next write fails, too
 	}
 	if volume := httpapi.Param(r, "volume"); httpapi.Flag(r, "fill") {
 		wrote, err = a.Files.Fill(r.Context(), volume, r.Body, begin)
@@ -188,9 +186,7 @@ func (a *FolderAPI) take(w http.ResponseWriter, r *http.Request) error {
 	if !path.IsAbs(from) {
 		return httpapi.Invalid("%.200q is not an absolute path", from)
 	}
-	w.Header().Set("Content-Type", "application/json")
-	w.WriteHeader(http.StatusOK)
-	_ = http.NewResponseController(w).Flush() // the next write fails, too
+	_, _ = httpapi.Flushed(w, "application/json") // the next write fails, too
 	wrote, err := a.Files.Take(r.Context(), httpapi.Param(r, "volume"), from)
 	reply := api.VolumeWritten{HadData: !wrote}
 	if err != nil {
