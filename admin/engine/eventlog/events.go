@@ -83,15 +83,17 @@ func (j *Journal) Serve(w http.ResponseWriter, r *http.Request) error {
 	if since.IsZero() && until.IsZero() {
 		seq = j.end()
 	}
-	j.listen(1)
-	defer j.listen(-1)
+	j.readers.Add(1)
+	defer j.readers.Add(-1)
 	format := eventFormat(r)
 	flush, err := httpapi.Flushed(w, format)
 	if err != nil {
 		return err
 	}
-	timeout, stop := deadline(until)
-	defer stop()
+	var timeout <-chan time.Time
+	if !until.IsZero() {
+		timeout = time.After(time.Until(until))
+	}
 	for {
 		ms, next, changed := j.from(seq)
 		seq = next
@@ -142,13 +144,4 @@ func writeEvent(w io.Writer, format string, m events.Message) error {
 		}
 	}
 	return json.NewEncoder(w).Encode(legacy(m))
-}
-
-// deadline returns a timer for t. It never fires if t is zero.
-func deadline(t time.Time) (<-chan time.Time, func() bool) {
-	if t.IsZero() {
-		return nil, func() bool { return true }
-	}
-	timer := time.NewTimer(time.Until(t))
-	return timer.C, timer.Stop
 }

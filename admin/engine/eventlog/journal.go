@@ -2,6 +2,7 @@ package eventlog
 
 import (
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/moby/moby/api/types/events"
@@ -20,8 +21,8 @@ type Journal struct {
 	next uint64
 	// changed closes at the next event; guarded by mu.
 	changed chan struct{}
-	// readers is the number of clients that follow; guarded by mu.
-	readers int
+	// readers is the number of clients that follow.
+	readers atomic.Int64
 }
 
 // NewJournal returns an empty journal.
@@ -65,16 +66,7 @@ func (j *Journal) end() uint64 {
 	return j.next
 }
 
-// listen counts a reader in (1) or out (-1).
-func (j *Journal) listen(n int) {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	j.readers += n
-}
-
 // Readers returns the number of clients that follow the journal.
 func (j *Journal) Readers() int {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	return j.readers
+	return int(j.readers.Load())
 }
