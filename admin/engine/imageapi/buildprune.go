@@ -3,8 +3,6 @@ package imageapi
 import (
 	"cmp"
 	"net/http"
-	"slices"
-	"strings"
 	"time"
 
 	"github.com/moby/moby/api/types/build"
@@ -42,10 +40,5 @@ func (a *API) buildPrune(w http.ResponseWriter, r *http.Request) error {
 }
 
 func matchesCache(f httpapi.Filters, c build.CacheRecord) bool {
-	for key, text := range map[string]string{"id": c.ID, "type": c.Type, "description": c.Description} {
-		if parts := f.Values(key); len(parts) > 0 && !slices.ContainsFunc(parts, func(part string) bool { return strings.Contains(text, part) }) {
-			return false
-		}
-	}
-	return httpapi.MatchesLabels(f, nil)
+	return f.Contains("id", c.ID) && f.Contains("type", c.Type) && f.Contains("description", c.Description) && httpapi.MatchesLabels(f, nil)
 }

@@ -68,7 +68,7 @@ func (a *API) imageFilter(ctx context.Context, f httpapi.Filters) (func(image.Su
 	}
 	patterns := f.Values("reference")
 	for _, p := range patterns {
-		if _, err := reference.FamiliarMatch(p, anyName{}); err != nil {
+		if _, err := path.Match(p, "image"); err != nil { // checks the syntax
 			return nil, httpapi.Invalid("invalid filter 'reference=%s'", p)
 		}
 	}
@@ -89,11 +89,6 @@ func (a *API) imageFilter(ctx context.Context, f httpapi.Filters) (func(image.Su
 		return s, true
 	}, nil
 }
-
-// anyName is a reference for checking a pattern's syntax.
-type anyName struct{}
-
-func (anyName) String() string { return "image" }
 
 // isDangling reports whether an image has no name.
 func isDangling(s image.Summary) bool {
