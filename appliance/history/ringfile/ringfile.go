@@ -60,27 +60,12 @@ func (f File) write(file *os.File, n int64, record []byte) error {
 
 // Range returns the intact records whose numbers are at least from and below to, in order.
 func (f File) Range(from, to int64) iter.Seq2[int64, []byte] {
-	return func(yield func(int64, []byte) bool) {
-		for s := range f.slots(max(from, 0), to) {
-			if s.number != s.position {
-				continue // the slot is from another turn
-			}
-			if record, err := f.Keys.Open(f.domain(s.number), s.sealed); err == nil && !yield(s.number, record) {
-				return
-			}
-		}
-	}
+	return f.records(max(from, 0), to, func(position, number int64) bool { return number == position })
 }
 
 // All returns every intact record with its number, in the order of the slots.
 func (f File) All() iter.Seq2[int64, []byte] {
-	return func(yield func(int64, []byte) bool) {
-		for s := range f.slots(0, int64(f.Slots)) {
-			if record, err := f.Keys.Open(f.domain(s.number), s.sealed); err == nil && !yield(s.number, record) {
-				return
-			}
-		}
-	}
+	return f.records(0, int64(f.Slots), func(_, _ int64) bool { return true })
 }
 
 // Reseal seals every record with the keyring's active key, so that it stays readable when the older keys are retired.
@@ -101,15 +86,10 @@ func (f File) Reseal(ctx context.Context) error {
 	return file.Sync()
 }
 
-// slot is the content of a slot that is in use. sealed is valid until the next slot is read.
-type slot struct {
-	// position is the number that was asked for, and number that of the record which the slot has.
-	position, number int64
-	sealed           []byte
-}
-
-func (f File) slots(from, to int64) iter.Seq[slot] {
-	return func(yield func(slot) bool) {
+// records reads the slots of the positions that are at least from and below to, and returns the intact records that
+// are wanted. The number of a slot's record differs from its position if the record is from another turn.
+func (f File) records(from, to int64, wanted func(position, number int64) bool) iter.Seq2[int64, []byte] {
+	return func(yield func(int64, []byte) bool) {
 		file, err := os.Open(f.Path)
 		if err != nil {
 			return // a file that cannot be read has no records
@@ -118,7 +98,10 @@ func (f File) slots(from, to int64) iter.Seq[slot] {
 		buffer := make([]byte, f.SlotSize)
 		for position := from; position < to; position++ {
 			number, sealed := f.read(file, position, buffer)
-			if sealed != nil && !yield(slot{position, number, sealed}) {
+			if sealed == nil || !wanted(position, number) {
+				continue
+			}
+			if record, err := f.Keys.Open(f.domain(number), sealed); err == nil && !yield(number, record) {
 				return
 			}
 		}
