@@ -11,6 +11,7 @@ import (
 
 	"skep/admin/api"
 	"skep/appliance/history/ringfile"
+	"skep/store/pace"
 )
 
 // journal has a node's records. They are in memory, so that only the goroutine that writes waits for the disk. Record n
@@ -67,10 +68,7 @@ func (j *journal) add(now time.Time, records ...record) {
 		j.slotOf[r.ID] = slot
 		isRepetition := isKnown && r.Series != ""
 		j.unsaved[slot] = j.unsaved[slot] || !isRepetition
-		select {
-		case j.changed <- struct{}{}:
-		default:
-		}
+		pace.Signal(j.changed)
 	}
 }
 

@@ -157,15 +157,11 @@ func (a *API) ownRecords(w http.ResponseWriter, r *http.Request) error {
 func (a *API) reply(ctx context.Context, f filter) (nodeRecords, error) {
 	_, err := a.swarm.Replica()
 	f.atManager = err == nil
-	return a.recorder.reply(ctx, f)
-}
-
-func (r *Recorder) reply(ctx context.Context, f filter) (nodeRecords, error) {
-	if r.config.Disabled {
+	if a.recorder.config.Disabled {
 		return nodeRecords{}, gather.ErrDisabled
 	}
-	if err := r.awaitLoad(ctx); err != nil {
+	if err := a.recorder.awaitLoad(ctx); err != nil {
 		return nodeRecords{}, err
 	}
-	return r.journal.reply(f), nil
+	return a.recorder.journal.reply(f), nil
 }
