@@ -27,7 +27,7 @@ func scheduledJob(s swarm.Service, c object.CronStatus, tasks []swarm.Task) []Pr
 		all = []Problem{failed.WithSince(earliest(since, unixTime(c.Ended))).WithDetails(why...).WithDetails("the run started at " + when(c.Started))}
 	case len(earlier) > 0:
 		// The record has only the run that is under way, and that has not shown yet that the job works.
-		all = []Problem{failed.WithSince(since).WithDetails(reasons(earlier)[s.ID]...).WithDetails("the next run started at " + when(c.Started))}
+		all = []Problem{failed.WithSince(since).WithDetails(reasons(earlier)...).WithDetails("the next run started at " + when(c.Started))}
 	}
 	if c.Why != "" {
 		all = append(all, New(JobSkipped, s.Spec.Name, c.Why).WithSince(unixTime(c.Skipped)).WithDetails("the run was scheduled for "+when(c.Skipped)).WithHint(hint))

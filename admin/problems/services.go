@@ -117,7 +117,7 @@ func unhealthy(s swarm.Service, tasks []swarm.Task) []Problem {
 // With start-first, the service lacks no task meanwhile, because the old ones run on.
 func updateFailures(s swarm.Service, tasks []swarm.Task, now time.Time) []string {
 	failed := slices.DeleteFunc(current(s, tasks, now), func(t swarm.Task) bool { return !died(t) || beforeUpdate(s, t) })
-	return reasons(failed)[s.ID]
+	return reasons(failed)
 }
 
 // CutOff is a task that is kept on a node that is down, because it can run nowhere else.
@@ -151,7 +151,7 @@ func shortfall(f Facts, s swarm.Service, tasks []swarm.Task) []Problem {
 		return nil
 	}
 	every := crashLoop(s, tasks, f.Now)
-	why := reasons(current(s, tasks, f.Now))[s.ID]
+	why := reasons(current(s, tasks, f.Now))
 	why = append(why, cutOffReasons(f, s.ID)...)
 	var lack string
 	var constraints []string
@@ -229,24 +229,22 @@ func job(s swarm.Service, tasks []swarm.Task) []Problem {
 		return nil
 	}
 	return []Problem{New(JobFailed, s.Spec.Name, "tasks have failed or cannot start").WithSince(lackingSince(failed)).
-		WithDetails(reasons(failed)[s.ID]...).
+		WithDetails(reasons(failed)...).
 		WithHint(fmt.Sprintf("skep service ps --no-trunc %[1]s  # to run it again: skep service update --detach --force %[1]s", s.Spec.Name))}
 }
 
-// reasons returns why tasks do not run, by service, the newest first and each
-// once.
-func reasons(tasks []swarm.Task) map[string][]string {
+// reasons returns why the tasks of one service do not run, the newest first and each once.
+func reasons(tasks []swarm.Task) (why []string) {
 	late := slices.DeleteFunc(slices.Clone(tasks), func(t swarm.Task) bool {
 		return t.Status.State == swarm.TaskStateRunning || reason(t) == ""
 	})
 	slices.SortFunc(late, func(a, b swarm.Task) int {
 		return cmp.Or(b.Status.Timestamp.Compare(a.Status.Timestamp), cmp.Compare(a.ID, b.ID))
 	})
-	why := map[string][]string{}
 	for _, t := range late {
 		r := fmt.Sprintf("%s: %s", t.Status.State, reason(t))
-		if known := why[t.ServiceID]; len(known) < maxReasons && !slices.Contains(known, r) {
-			why[t.ServiceID] = append(known, r)
+		if len(why) < maxReasons && !slices.Contains(why, r) {
+			why = append(why, r)
 		}
 	}
 	return why

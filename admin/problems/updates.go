@@ -28,7 +28,7 @@ func heldUpdate(f Facts, s swarm.Service, tasks []swarm.Task) []Problem {
 	if len(held) == 0 {
 		return nil
 	}
-	why := reasons(held)[s.ID]
+	why := reasons(held)
 	if i := slices.IndexFunc(held, isSilent); i >= 0 {
 		why = append(why, "running: "+held[i].Status.Err)
 	}
