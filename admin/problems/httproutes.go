@@ -50,16 +50,12 @@ func httpRoutes(f Facts) (all []Problem) {
 
 // routedServices lists the first few services that have routes, and counts the rest.
 func routedServices(routes []api.HTTPRoute) string {
-	const most = 5
 	var names []string
 	for _, r := range routes {
 		names = append(names, r.Service)
 	}
 	slices.Sort(names)
-	if names = slices.Compact(names); len(names) > most {
-		return fmt.Sprintf("%s and %d more", strings.Join(names[:most], ", "), len(names)-most)
-	}
-	return strings.Join(names, ", ")
+	return firstNames(slices.Compact(names))
 }
 
 // siteCertificate returns the problem of a host's certificate, if it has one.

@@ -1,6 +1,7 @@
 package problems
 
 import (
+	"cmp"
 	"crypto/x509"
 	"fmt"
 	"strings"
@@ -77,18 +78,13 @@ func leader(f Facts) []Problem {
 			others = append(others, name(n))
 		}
 	}
-	var details []string
+	p := New(NoLeader, "")
 	if f.Machine.Alone > 0 {
-		details = append(details, fmt.Sprintf("the states of nodes and tasks are unknown; the last known ones are at least %s old", f.Machine.Alone.Round(time.Second)))
+		p = p.WithSince(f.Now.Add(-f.Machine.Alone)).
+			WithDetails(fmt.Sprintf("the states of nodes and tasks are unknown; the last known ones are at least %s old", f.Machine.Alone.Round(time.Second)))
 	}
 	if len(others) > 0 {
-		details = append(details, "if the other managers have new addresses: skep swarm readdress --manager ADDRESS")
-	}
-	p := New(NoLeader, "").WithDetails(details...)
-	if f.Machine.Alone > 0 {
-		p = p.WithSince(f.Now.Add(-f.Machine.Alone))
-	}
-	if len(others) > 0 {
+		p = p.WithDetails("if the other managers have new addresses: skep swarm readdress --manager ADDRESS")
 		p.Hint = fmt.Sprintf("on %s: %s; if most managers are gone permanently, continue with this one alone: skep swarm init --force-new-cluster",
 			strings.Join(others, ", "), startNode)
 	}
@@ -223,12 +219,7 @@ func Unconfirmed(n swarm.Node) bool {
 	return n.Status.State == swarm.NodeStateUnknown || n.Status.State == swarm.NodeStateDisconnected && object.NodeReasonOf(n.Status) != object.NodeAway
 }
 
-func name(n swarm.Node) string {
-	if n.Description.Hostname != "" {
-		return n.Description.Hostname
-	}
-	return n.ID
-}
+func name(n swarm.Node) string { return cmp.Or(n.Description.Hostname, n.ID) }
 
 func withReason(what, reason string) string {
 	if reason == "" {
