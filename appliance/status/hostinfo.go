@@ -1,8 +1,6 @@
 package status
 
 import (
-	"bufio"
-	"bytes"
 	"cmp"
 	"context"
 	"crypto/sha256"
@@ -99,12 +97,9 @@ func (h *Host) SetLabels(labels map[string]string) { h.labels.Store(&labels) }
 // osRelease reads /etc/os-release. It returns an empty map if there is none.
 func osRelease() map[string]string {
 	fields := map[string]string{}
-	text, err := os.ReadFile("/etc/os-release")
-	if err != nil {
-		return fields
-	}
-	for sc := bufio.NewScanner(bytes.NewReader(text)); sc.Scan(); {
-		key, value, ok := strings.Cut(sc.Text(), "=")
+	text, _ := os.ReadFile("/etc/os-release") // then it has no lines
+	for line := range strings.Lines(string(text)) {
+		key, value, ok := strings.Cut(strings.TrimRight(line, "\r\n"), "=")
 		if !ok {
 			continue
 		}
@@ -145,7 +140,7 @@ func (h *Host) Info(context.Context) (system.Info, error) {
 		ID:              h.id,
 		Driver:          "overlay2",
 		DriverStatus:    [][2]string{{"Supports d_type", "true"}, {"Native Overlay Diff", "true"}},
-		Plugins:         system.PluginsInfo{Volume: []string{"local", object.VolumeDriver}, Network: []string{"bridge", "host", "ipvlan", "macvlan", "null", "overlay"}, Log: logconfig.Drivers()},
+		Plugins:         system.PluginsInfo{Volume: []string{"local", object.VolumeDriver}, Network: networkDrivers(), Log: logconfig.Drivers()},
 		MemoryLimit:     true,
 		SwapLimit:       launch.CanLimitSwap(),
 		CPUCfsPeriod:    true,
@@ -211,15 +206,7 @@ func (h *Host) Describe(tls swarm.TLSInfo) swarm.NodeDescription {
 		Engine: swarm.EngineDescription{
 			EngineVersion: h.build.Version,
 			Labels:        object.WithFormat(*h.labels.Load()),
-			Plugins: append(logPlugins(), []swarm.PluginDescription{
-				{Type: "Network", Name: "bridge"},
-				{Type: "Network", Name: "host"},
-				{Type: "Network", Name: "ipvlan"},
-				{Type: "Network", Name: "macvlan"},
-				{Type: "Network", Name: "null"},
-				{Type: "Network", Name: "overlay"},
-				{Type: "Volume", Name: "local"},
-			}...),
+			Plugins:       plugins(),
 		},
 		TLSInfo: tls,
 	}
@@ -227,9 +214,16 @@ func (h *Host) Describe(tls swarm.TLSInfo) swarm.NodeDescription {
 	return d
 }
 
-func logPlugins() (list []swarm.PluginDescription) {
+func networkDrivers() []string {
+	return []string{"bridge", "host", "ipvlan", "macvlan", "null", "overlay"}
+}
+
+func plugins() (list []swarm.PluginDescription) {
 	for _, name := range logconfig.Drivers() {
 		list = append(list, swarm.PluginDescription{Type: "Log", Name: name})
 	}
-	return list
+	for _, name := range networkDrivers() {
+		list = append(list, swarm.PluginDescription{Type: "Network", Name: name})
+	}
+	return append(list, swarm.PluginDescription{Type: "Volume", Name: "local"})
 }
