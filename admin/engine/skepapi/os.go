@@ -55,20 +55,19 @@ type OSInstall struct {
 }
 
 func (a *MachineAPI) osRoutes() []admin.Route {
-	const status, update = "GET /skep/os/status", "POST /skep/os/update"
 	read := func(pattern string, h httpapi.Handler) admin.Route { return a.Router.Read(pattern, a.Nodes.OnNode(h)) }
 	write := func(pattern string, h httpapi.Handler) admin.Route {
 		return a.Router.Write(admin.Admin, pattern, a.Nodes.OnNode(h))
 	}
 	return []admin.Route{
-		read(status, a.osStatus),
-		read("GET /skep/os/logs", a.osLogs),
-		httpapi.Stream(write(update, a.osUpdate)),
-		write("POST /skep/os/rollback", a.osRollback),
-		write("POST /skep/os/reboot", a.osReboot),
-		write("POST /skep/os/poweroff", a.osPowerOff),
+		read("GET /skep/os/status", a.withOS(osStatus)),
+		read("GET /skep/os/logs", a.withOS(osLogs)),
+		httpapi.Stream(write("POST /skep/os/update", a.osUpdate)),
+		write("POST /skep/os/rollback", a.withOS(osRollback)),
+		write("POST /skep/os/reboot", a.withOS(osReboot)),
+		write("POST /skep/os/poweroff", a.withOS(osPowerOff)),
 		httpapi.Stream(a.Router.Write(admin.Admin, "POST /skep/os/install", a.osInstall)),
-		a.Router.Write(admin.Admin, "POST /skep/os/reset", a.osReset),
+		a.Router.Write(admin.Admin, "POST /skep/os/reset", a.withOS(osReset)),
 	}
 }
 
@@ -76,17 +75,17 @@ func (a *MachineAPI) osRoutes() []admin.Route {
 // for an operator.
 func (a *MachineAPI) osManagerRoutes() []admin.Route {
 	return []admin.Route{
-		a.Router.Read("GET /skep/os/status", a.osStatus),
-		a.Router.Read("GET /skep/os/logs", a.osLogs),
+		a.Router.Read("GET /skep/os/status", a.withOS(osStatus)),
+		a.Router.Read("GET /skep/os/logs", a.withOS(osLogs)),
 		httpapi.Stream(a.Router.Write(admin.Admin, "POST /skep/os/update", func(w http.ResponseWriter, r *http.Request) error {
 			if a.LocalExecOnly && httpapi.Param(r, "key") != "" {
 				return errkind.Errorf(errdefs.ErrPermissionDenied, "this node does not accept an update signing key from other nodes (admin.local_exec_only): set the key in its node file (os.update_key)")
 			}
 			return a.osUpdate(w, r)
 		})),
-		a.Router.Write(admin.Admin, "POST /skep/os/rollback", a.osRollback),
-		a.Router.Write(admin.Admin, "POST /skep/os/reboot", a.osReboot),
-		a.Router.Write(admin.Admin, "POST /skep/os/poweroff", a.osPowerOff),
+		a.Router.Write(admin.Admin, "POST /skep/os/rollback", a.withOS(osRollback)),
+		a.Router.Write(admin.Admin, "POST /skep/os/reboot", a.withOS(osReboot)),
+		a.Router.Write(admin.Admin, "POST /skep/os/poweroff", a.withOS(osPowerOff)),
 	}
 }
 
@@ -100,11 +99,18 @@ func (a *MachineAPI) system() (OS, error) {
 	return a.OS, nil
 }
 
-func (a *MachineAPI) osStatus(w http.ResponseWriter, r *http.Request) error {
-	s, err := a.system()
-	if err != nil {
-		return err
+// withOS returns a handler that passes the node's operating system to h, or fails if that is not the OS image.
+func (a *MachineAPI) withOS(h func(OS, http.ResponseWriter, *http.Request) error) httpapi.Handler {
+	return func(w http.ResponseWriter, r *http.Request) error {
+		s, err := a.system()
+		if err != nil {
+			return err
+		}
+		return h(s, w, r)
 	}
+}
+
+func osStatus(s OS, w http.ResponseWriter, r *http.Request) error {
 	status, err := s.Status(r.Context())
 	if err != nil {
 		return err
@@ -112,11 +118,7 @@ func (a *MachineAPI) osStatus(w http.ResponseWriter, r *http.Request) error {
 	return httpapi.WriteJSON(w, http.StatusOK, status)
 }
 
-func (a *MachineAPI) osLogs(w http.ResponseWriter, r *http.Request) error {
-	s, err := a.system()
-	if err != nil {
-		return err
-	}
+func osLogs(s OS, w http.ResponseWriter, r *http.Request) error {
 	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
 	return s.Logs(w, cmp.Or(httpapi.Param(r, "kind"), "node"))
 }
@@ -150,11 +152,7 @@ func (a *MachineAPI) osTransfer(w http.ResponseWriter, r *http.Request, do func(
 	return err
 }
 
-func (a *MachineAPI) osRollback(w http.ResponseWriter, r *http.Request) error {
-	s, err := a.system()
-	if err != nil {
-		return err
-	}
+func osRollback(s OS, w http.ResponseWriter, r *http.Request) error {
 	to, err := s.Rollback(r.Context(), httpapi.Flag(r, "force"))
 	if err != nil {
 		return err
@@ -162,26 +160,14 @@ func (a *MachineAPI) osRollback(w http.ResponseWriter, r *http.Request) error {
 	return httpapi.WriteJSON(w, http.StatusOK, to)
 }
 
-func (a *MachineAPI) osReboot(_ http.ResponseWriter, r *http.Request) error {
-	s, err := a.system()
-	if err != nil {
-		return err
-	}
+func osReboot(s OS, _ http.ResponseWriter, r *http.Request) error {
 	return s.Reboot(r.Context(), httpapi.Flag(r, "force"))
 }
 
-func (a *MachineAPI) osPowerOff(_ http.ResponseWriter, r *http.Request) error {
-	s, err := a.system()
-	if err != nil {
-		return err
-	}
+func osPowerOff(s OS, _ http.ResponseWriter, r *http.Request) error {
 	return s.PowerOff(r.Context())
 }
 
-func (a *MachineAPI) osReset(_ http.ResponseWriter, r *http.Request) error {
-	s, err := a.system()
-	if err != nil {
-		return err
-	}
+func osReset(s OS, _ http.ResponseWriter, r *http.Request) error {
 	return s.Reset(r.Context(), httpapi.Flag(r, "force"))
 }
