@@ -21,7 +21,6 @@ import (
 
 	"skep/admin/api"
 	"skep/admin/engine/httpapi"
-	"skep/admin/engine/swarmstate"
 	"skep/store"
 	"skep/store/errkind"
 	"skep/store/httproute"
@@ -90,18 +89,12 @@ func (a *HTTPAPI) bind(ctx context.Context, c api.HTTPChange) (*object.ACMEAccou
 	if err != nil {
 		return nil, err
 	}
-	old, exists := s.Proxies.Get(object.ProxyID)
-	if !exists {
-		old = &object.Proxy{ID: object.ProxyID, Directory: letsEncrypt}
-	}
-	p := swarmstate.Clone(old)
-	if err = apply(p, c); err != nil {
-		return nil, httpapi.Invalid("%v", err)
-	}
-	if err = changeAuthority(s, p, c); err != nil {
+	p, err := changedProxy(s, c)
+	if err != nil {
 		return nil, err
 	}
-	bound := reflect.DeepEqual(old.External, p.External) && old.Account.URL != "" && old.Account.Directory == p.Directory
+	old, exists := s.Proxies.Get(object.ProxyID)
+	bound := exists && reflect.DeepEqual(old.External, p.External) && old.Account.URL != "" && old.Account.Directory == p.Directory
 	if p.External == nil || bound {
 		return nil, nil
 	}

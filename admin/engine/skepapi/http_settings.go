@@ -42,21 +42,15 @@ func (a *HTTPAPI) enable(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	err = a.State.Change(r.Context(), func(s *store.Snapshot, tx *store.Tx) error {
-		p := &object.Proxy{ID: object.ProxyID, Directory: letsEncrypt}
-		old, exists := s.Proxies.Get(object.ProxyID)
-		if exists {
-			p = swarmstate.Clone(old)
-		}
-		if err := apply(p, change); err != nil {
-			return httpapi.Invalid("%v", err)
-		}
-		if err := changeAuthority(s, p, change); err != nil {
+		p, err := changedProxy(s, change)
+		if err != nil {
 			return err
 		}
 		if account != nil {
 			p.Account = *account
 		}
-		if p.Enabled = true; exists {
+		p.Enabled = true
+		if _, exists := s.Proxies.Get(object.ProxyID); exists {
 			tx.Update(p)
 		} else {
 			tx.Create(p)
@@ -73,6 +67,18 @@ func (a *HTTPAPI) enable(w http.ResponseWriter, r *http.Request) error {
 	status := HTTPView(s, time.Now())
 	a.awaitPorts(r.Context(), status.Nodes)
 	return api.Reply(w, status)
+}
+
+// changedProxy returns a copy of the swarm's settings, or of the defaults if it has none, with c applied.
+func changedProxy(s *store.Snapshot, c api.HTTPChange) (*object.Proxy, error) {
+	p := &object.Proxy{ID: object.ProxyID, Directory: letsEncrypt}
+	if old, exists := s.Proxies.Get(object.ProxyID); exists {
+		p = swarmstate.Clone(old)
+	}
+	if err := apply(p, c); err != nil {
+		return nil, httpapi.Invalid("%v", err)
+	}
+	return p, changeAuthority(s, p, c)
 }
 
 func (a *HTTPAPI) disable(w http.ResponseWriter, r *http.Request) error {
