@@ -158,7 +158,7 @@ func (v *httpViewer) certificate(svc *object.Service, r *httpspec.Route, host st
 	return c
 }
 
-// leafOf returns nil if there is no certificate.
+// leafOf returns the first certificate of a chain, or nil if that is missing or invalid.
 func leafOf(chain []byte) *x509.Certificate {
 	block, _ := pem.Decode(chain)
 	if block == nil {

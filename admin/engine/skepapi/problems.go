@@ -3,8 +3,6 @@ package skepapi
 import (
 	"cmp"
 	"context"
-	"crypto/x509"
-	"encoding/pem"
 	"net/http"
 	"slices"
 	"time"
@@ -237,11 +235,7 @@ func (a *MonitorAPI) authority(s *store.Snapshot) *problems.CA {
 	if c == nil {
 		return nil
 	}
-	ca := &problems.CA{External: a.Swarm.AuthorityProblem()}
-	if block, _ := pem.Decode(c.RootCA.Cert); block != nil {
-		ca.Root, _ = x509.ParseCertificate(block.Bytes) // nil if it is invalid
-	}
-	return ca
+	return &problems.CA{Root: leafOf(c.RootCA.Cert), External: a.Swarm.AuthorityProblem()}
 }
 
 // Warnings returns the problems for docker info. It does not look at services and tasks.
