@@ -13,7 +13,6 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/swarm"
-	"golang.org/x/sync/errgroup"
 
 	"skep/admin"
 	"skep/admin/api"
@@ -39,13 +38,7 @@ type Containers interface {
 
 // nodeContainersRoute gives a manager this node's plain containers.
 func (a *MonitorAPI) nodeContainersRoute() admin.Route {
-	return a.Router.Read("GET "+nodeContainersPath, func(w http.ResponseWriter, r *http.Request) error {
-		own, err := a.ownContainers(r.Context())
-		if err != nil {
-			return err
-		}
-		return httpapi.WriteJSON(w, http.StatusOK, own)
-	})
+	return a.Router.Read("GET "+nodeContainersPath, replyWith(a.ownContainers))
 }
 
 // ownContainers returns this node's plain containers, without the fields that name the node.
@@ -84,17 +77,9 @@ func (a *MonitorAPI) listContainers(w http.ResponseWriter, r *http.Request) erro
 	defer cancel()
 	self := a.Swarm.Info(ctx).NodeID
 	nodes := slices.Collect(s.Nodes.All())
-	lists := make([][]api.PlainContainer, len(nodes))
-	errs := make([]error, len(nodes))
-	var asking errgroup.Group
-	asking.SetLimit(containersAtOnce)
-	for i, n := range nodes {
-		asking.Go(func() error {
-			lists[i], errs[i] = a.containersOn(ctx, n, n.ID == self)
-			return nil
-		})
-	}
-	_ = asking.Wait() // no function returns an error
+	lists, errs := askEach(nodes, containersAtOnce, func(n *object.Node) ([]api.PlainContainer, error) {
+		return a.containersOn(ctx, n, n.ID == self)
+	})
 	reply := api.PlainContainers{Containers: []api.PlainContainer{}}
 	for i, n := range nodes {
 		name := cmp.Or(n.Description.Hostname, n.ID)
@@ -121,8 +106,6 @@ func (a *MonitorAPI) listOwnContainers(w http.ResponseWriter, r *http.Request) e
 	slices.SortFunc(own, byNameAndNode)
 	return httpapi.WriteJSON(w, http.StatusOK, api.PlainContainers{Containers: onNode(own, host.Name, ""), OnlyNode: host.Name})
 }
-
-var errNodeDown = errors.New("the node is down")
 
 func (a *MonitorAPI) containersOn(ctx context.Context, n *object.Node, isSelf bool) ([]api.PlainContainer, error) {
 	switch {

@@ -2,13 +2,11 @@ package skepapi
 
 import (
 	"context"
-	"net/http"
 	"time"
 
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/admin"
-	"skep/admin/engine/httpapi"
 	"skep/admin/engine/remote"
 	"skep/admin/engine/swarmstate"
 	"skep/admin/overview"
@@ -24,13 +22,7 @@ const (
 
 // loadRoute replies with the CPU, memory and disk space that this machine has in use.
 func (a *MonitorAPI) loadRoute() admin.Route {
-	return a.Router.Read("GET "+loadPath, func(w http.ResponseWriter, r *http.Request) error {
-		load, err := a.readLoad(r.Context())
-		if err != nil {
-			return err
-		}
-		return httpapi.WriteJSON(w, http.StatusOK, load)
-	})
+	return a.Router.Read("GET "+loadPath, replyWith(a.readLoad))
 }
 
 func (a *MonitorAPI) readLoad(ctx context.Context) (overview.Load, error) {

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/moby/moby/api/types/swarm"
-	"golang.org/x/sync/errgroup"
 
 	"skep/admin"
 	"skep/admin/api"
@@ -32,13 +31,7 @@ const (
 
 // nodePortsRoute gives a manager this node's ports.
 func (a *MonitorAPI) nodePortsRoute() admin.Route {
-	return a.Router.Read("GET "+nodePortsPath, func(w http.ResponseWriter, r *http.Request) error {
-		ports, err := a.ownPorts(r.Context())
-		if err != nil {
-			return err
-		}
-		return httpapi.WriteJSON(w, http.StatusOK, ports)
-	})
+	return a.Router.Read("GET "+nodePortsPath, replyWith(a.ownPorts))
 }
 
 func (a *MonitorAPI) ownPorts(ctx context.Context) (api.Ports, error) {
@@ -46,23 +39,6 @@ func (a *MonitorAPI) ownPorts(ctx context.Context) (api.Ports, error) {
 		return api.Ports{}, nil
 	}
 	return untilDone(ctx, a.Ports)
-}
-
-// untilDone calls read, and returns when ctx ends even if a disk that hangs holds up the list of containers.
-func untilDone[T any](ctx context.Context, read func(context.Context) (T, error)) (none T, _ error) {
-	var value T
-	done := make(chan error, 1)
-	go func() {
-		var err error
-		value, err = read(ctx)
-		done <- err
-	}()
-	select {
-	case err := <-done:
-		return value, err
-	case <-ctx.Done():
-		return none, context.Cause(ctx)
-	}
 }
 
 func (a *MonitorAPI) listPorts(w http.ResponseWriter, r *http.Request) error {
@@ -95,22 +71,14 @@ func (a *MonitorAPI) otherPorts(ctx context.Context) (lists []api.Ports, unliste
 	slices.SortFunc(nodes, func(x, y *object.Node) int { return cmp.Compare(x.Description.Hostname, y.Description.Hostname) })
 	ctx, cancel := context.WithTimeout(ctx, portsTimeout)
 	defer cancel()
-	lists = make([]api.Ports, len(nodes))
-	answered := make([]bool, len(nodes))
-	var asking errgroup.Group
-	asking.SetLimit(portsAtOnce)
-	for i, n := range nodes {
-		if n.Status.State == swarm.NodeStateReady {
-			asking.Go(func() (err error) {
-				lists[i], err = remote.Get[api.Ports](ctx, a.Nodes, n.ID, nodePortsPath, maxPorts)
-				answered[i] = err == nil
-				return nil
-			})
+	lists, errs := askEach(nodes, portsAtOnce, func(n *object.Node) (api.Ports, error) {
+		if n.Status.State != swarm.NodeStateReady {
+			return api.Ports{}, errNodeDown
 		}
-	}
-	_ = asking.Wait() // none returns an error
+		return remote.Get[api.Ports](ctx, a.Nodes, n.ID, nodePortsPath, maxPorts)
+	})
 	for i, n := range nodes {
-		if !answered[i] {
+		if errs[i] != nil {
 			unlisted = append(unlisted, n.Description.Hostname)
 		}
 	}

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/moby/moby/api/types/swarm"
-	"golang.org/x/sync/errgroup"
 
 	"skep/admin"
 	"skep/admin/api"
@@ -81,21 +80,18 @@ func (a *MonitorAPI) nodeUsage(w http.ResponseWriter, r *http.Request) error {
 // usagesOn returns the counters of the tasks on some nodes. A node that does not reply has none, and
 // no node speaks for the tasks of another.
 func (a *MonitorAPI) usagesOn(ctx context.Context, s *store.Snapshot, nodes []string) api.Usages {
-	replies := make([]api.Usages, len(nodes))
 	self := a.Swarm.Info(ctx).NodeID
-	var g errgroup.Group
-	g.SetLimit(maxUsageRequests)
-	for i, node := range nodes {
-		if n, ok := s.Nodes.Get(node); ok && n.Status.State == swarm.NodeStateReady {
-			g.Go(func() error {
-				replies[i] = a.usagesOf(ctx, node, self)
-				return nil
-			})
+	replies, errs := askEach(nodes, maxUsageRequests, func(node string) (api.Usages, error) {
+		if n, ok := s.Nodes.Get(node); !ok || n.Status.State != swarm.NodeStateReady {
+			return nil, errNodeDown
 		}
-	}
-	_ = g.Wait() // no function returns an error
+		return a.usagesOf(ctx, node, self)
+	})
 	all := api.Usages{}
 	for i, reply := range replies {
+		if errs[i] != nil {
+			continue
+		}
 		for id, usage := range reply {
 			if t, ok := s.Tasks.Get(id); ok && t.NodeID == nodes[i] {
 				all[id] = usage
@@ -105,15 +101,11 @@ func (a *MonitorAPI) usagesOn(ctx context.Context, s *store.Snapshot, nodes []st
 	return all
 }
 
-func (a *MonitorAPI) usagesOf(ctx context.Context, node, self string) api.Usages {
+func (a *MonitorAPI) usagesOf(ctx context.Context, node, self string) (api.Usages, error) {
 	if node == self {
-		return a.ownUsages()
+		return a.ownUsages(), nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, usageTimeout)
 	defer cancel()
-	usages, err := remote.Get[api.Usages](ctx, a.Nodes, node, usagePath, maxUsages)
-	if err != nil {
-		return nil
-	}
-	return usages
+	return remote.Get[api.Usages](ctx, a.Nodes, node, usagePath, maxUsages)
 }
