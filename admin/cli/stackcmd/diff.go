@@ -13,6 +13,7 @@ import (
 
 	"skep/admin/api"
 	"skep/admin/cli/apiclient"
+	"skep/store/plural"
 )
 
 func diffCommand(docker command.Cli) *cobra.Command {
@@ -95,13 +96,10 @@ func printSteps(w io.Writer, steps []api.StackStep) {
 			changes++
 		}
 	}
-	switch changes {
-	case 0:
+	if changes == 0 {
 		fmt.Fprintln(w, "Nothing changes.")
-	case 1:
-		fmt.Fprintln(w, "1 change.")
-	default:
-		fmt.Fprintln(w, changes, "changes.")
+	} else {
+		fmt.Fprintln(w, plural.Count(changes, "change")+".")
 	}
 }
 

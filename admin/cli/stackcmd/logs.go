@@ -22,8 +22,6 @@ import (
 	"github.com/moby/moby/client"
 	"github.com/spf13/cobra"
 	"golang.org/x/sync/errgroup"
-
-	"skep/admin/api"
 )
 
 // The API has a log for each service, but none for a stack. skep stack logs therefore opens the logs of all the
@@ -104,7 +102,7 @@ func ExtendServiceLogs(root *cobra.Command, docker command.Cli) {
 
 // servicesOf returns the services of a stack, or those of them that are named with or without its prefix.
 func servicesOf(ctx context.Context, c client.APIClient, name string, only []string) ([]swarm.Service, error) {
-	list, err := c.ServiceList(ctx, client.ServiceListOptions{Filters: client.Filters{}.Add("label", api.StackLabel+"="+name)})
+	list, err := c.ServiceList(ctx, client.ServiceListOptions{Filters: ofStack(name)})
 	switch {
 	case err != nil:
 		return nil, err
