@@ -61,10 +61,8 @@ func (r *labeler) label(labels *types.Labels, name, value string, at keyPath) {
 		r.rejectInProject(at, "the server has an older version of Skep, which does not support CDI devices for tasks")
 	case set && own != value:
 		r.warnIgnored(at, "the label "+name+" is also set, and takes precedence")
-	case *labels == nil:
-		*labels = types.Labels{name: value}
 	default:
-		(*labels)[name] = value
+		setLabel(labels, name, value)
 	}
 }
 
