@@ -5,30 +5,12 @@ import (
 	"errors"
 	"net/http"
 
-	"golang.org/x/sync/errgroup"
-
 	"skep/admin/engine/httpapi"
 )
 
 // Each node knows its own containers, ports and usage. A manager asks the nodes for them, and merges their replies.
 
 var errNodeDown = errors.New("the node is down")
-
-// askEach calls ask for each node, for at most limit at a time. The replies and the errors are in the nodes' order.
-func askEach[N, T any](nodes []N, limit int, ask func(N) (T, error)) ([]T, []error) {
-	replies := make([]T, len(nodes))
-	errs := make([]error, len(nodes))
-	var asking errgroup.Group
-	asking.SetLimit(limit)
-	for i, n := range nodes {
-		asking.Go(func() error {
-			replies[i], errs[i] = ask(n)
-			return nil
-		})
-	}
-	_ = asking.Wait() // no function returns an error
-	return replies, errs
-}
 
 // replyWith returns a handler that replies with the result of read.
 func replyWith[T any](read func(context.Context) (T, error)) httpapi.Handler {

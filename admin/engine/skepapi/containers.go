@@ -25,9 +25,8 @@ const (
 	nodeContainersPath = "/skep/node-containers"
 	// maxContainers limits a node's reply, in bytes.
 	maxContainers = 4 << 20
-	// containersTimeout limits the wait for all nodes, of which containersAtOnce are asked at a time.
+	// containersTimeout limits the wait for all nodes.
 	containersTimeout = 3 * time.Second
-	containersAtOnce  = 64
 )
 
 // Containers is this node's containers.
@@ -76,18 +75,17 @@ func (a *MonitorAPI) listContainers(w http.ResponseWriter, r *http.Request) erro
 	ctx, cancel := context.WithTimeout(r.Context(), containersTimeout)
 	defer cancel()
 	self := a.Swarm.Info(ctx).NodeID
-	nodes := slices.Collect(s.Nodes.All())
-	lists, errs := askEach(nodes, containersAtOnce, func(n *object.Node) ([]api.PlainContainer, error) {
+	answers := remote.Each(slices.Collect(s.Nodes.All()), func(n *object.Node) ([]api.PlainContainer, error) {
 		return a.containersOn(ctx, n, n.ID == self)
 	})
 	reply := api.PlainContainers{Containers: []api.PlainContainer{}}
-	for i, n := range nodes {
-		name := cmp.Or(n.Description.Hostname, n.ID)
-		if errs[i] != nil {
-			reply.Unlisted = append(reply.Unlisted, api.UnlistedNode{Node: name, Reason: whyUnlisted(errs[i])})
+	for _, answer := range answers {
+		name := cmp.Or(answer.Node.Description.Hostname, answer.Node.ID)
+		if answer.Err != nil {
+			reply.Unlisted = append(reply.Unlisted, api.UnlistedNode{Node: name, Reason: whyUnlisted(answer.Err)})
 			continue
 		}
-		reply.Containers = append(reply.Containers, onNode(lists[i], name, n.ID)...)
+		reply.Containers = append(reply.Containers, onNode(answer.Value, name, answer.Node.ID)...)
 	}
 	slices.SortFunc(reply.Unlisted, func(x, y api.UnlistedNode) int { return cmp.Compare(x.Node, y.Node) })
 	slices.SortFunc(reply.Containers, byNameAndNode)

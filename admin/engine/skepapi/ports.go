@@ -22,9 +22,8 @@ const (
 	nodePortsPath = "/skep/node-ports"
 	// maxPorts limits a node's reply, in bytes.
 	maxPorts = 2 << 20
-	// portsTimeout is how long "skep status" waits for the nodes, of which portsAtOnce are asked at a time.
+	// portsTimeout is how long "skep status" waits for the nodes.
 	portsTimeout = 2 * time.Second
-	portsAtOnce  = 64
 	// maxUnlisted is how many nodes that did not answer are named.
 	maxUnlisted = 5
 )
@@ -71,15 +70,16 @@ func (a *MonitorAPI) otherPorts(ctx context.Context) (lists []api.Ports, unliste
 	slices.SortFunc(nodes, func(x, y *object.Node) int { return cmp.Compare(x.Description.Hostname, y.Description.Hostname) })
 	ctx, cancel := context.WithTimeout(ctx, portsTimeout)
 	defer cancel()
-	lists, errs := askEach(nodes, portsAtOnce, func(n *object.Node) (api.Ports, error) {
+	answers := remote.Each(nodes, func(n *object.Node) (api.Ports, error) {
 		if n.Status.State != swarm.NodeStateReady {
 			return api.Ports{}, errNodeDown
 		}
 		return remote.Get[api.Ports](ctx, a.Nodes, n.ID, nodePortsPath, maxPorts)
 	})
-	for i, n := range nodes {
-		if errs[i] != nil {
-			unlisted = append(unlisted, n.Description.Hostname)
+	for _, answer := range answers {
+		lists = append(lists, answer.Value)
+		if answer.Err != nil {
+			unlisted = append(unlisted, answer.Node.Description.Hostname)
 		}
 	}
 	return lists, unlisted

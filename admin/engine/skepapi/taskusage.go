@@ -15,15 +15,15 @@ import (
 	"skep/admin/engine/remote"
 	"skep/admin/engine/swarmstate"
 	"skep/store"
+	"skep/store/object"
 )
 
 const (
 	usagePath = "/skep/usage"
 	// maxUsages limits a node's reply, in bytes.
 	maxUsages = 4 << 20
-	// usageTimeout limits the request to one node, and maxUsageRequests how many run at once.
-	usageTimeout     = 3 * time.Second
-	maxUsageRequests = 32
+	// usageTimeout limits the request to one node.
+	usageTimeout = 3 * time.Second
 )
 
 // usageRoute replies to a manager with the counters of this node's tasks.
@@ -50,13 +50,13 @@ func (a *MonitorAPI) serviceUsage(w http.ResponseWriter, r *http.Request) error 
 	if err != nil {
 		return err
 	}
-	nodes := map[string]bool{}
+	nodes := map[string]*object.Node{}
 	for t := range s.Tasks.By(store.ByService, o.ID) {
-		if t.Status.State == swarm.TaskStateRunning {
-			nodes[t.NodeID] = true
+		if n, ok := s.Nodes.Get(t.NodeID); ok && t.Status.State == swarm.TaskStateRunning {
+			nodes[n.ID] = n
 		}
 	}
-	all := a.usagesOn(r.Context(), s, slices.Collect(maps.Keys(nodes)))
+	all := a.usagesOn(r.Context(), s, slices.Collect(maps.Values(nodes)))
 	maps.DeleteFunc(all, func(id string, _ api.Usage) bool {
 		t, ok := s.Tasks.Get(id)
 		return !ok || t.ServiceID != o.ID
@@ -74,26 +74,26 @@ func (a *MonitorAPI) nodeUsage(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	return httpapi.WriteJSON(w, http.StatusOK, a.usagesOn(r.Context(), s, []string{n.ID}))
+	return httpapi.WriteJSON(w, http.StatusOK, a.usagesOn(r.Context(), s, []*object.Node{n}))
 }
 
 // usagesOn returns the counters of the tasks on some nodes. A node that does not reply has none, and
 // no node speaks for the tasks of another.
-func (a *MonitorAPI) usagesOn(ctx context.Context, s *store.Snapshot, nodes []string) api.Usages {
+func (a *MonitorAPI) usagesOn(ctx context.Context, s *store.Snapshot, nodes []*object.Node) api.Usages {
 	self := a.Swarm.Info(ctx).NodeID
-	replies, errs := askEach(nodes, maxUsageRequests, func(node string) (api.Usages, error) {
-		if n, ok := s.Nodes.Get(node); !ok || n.Status.State != swarm.NodeStateReady {
+	answers := remote.Each(nodes, func(n *object.Node) (api.Usages, error) {
+		if n.Status.State != swarm.NodeStateReady {
 			return nil, errNodeDown
 		}
-		return a.usagesOf(ctx, node, self)
+		return a.usagesOf(ctx, n.ID, self)
 	})
 	all := api.Usages{}
-	for i, reply := range replies {
-		if errs[i] != nil {
+	for _, answer := range answers {
+		if answer.Err != nil {
 			continue
 		}
-		for id, usage := range reply {
-			if t, ok := s.Tasks.Get(id); ok && t.NodeID == nodes[i] {
+		for id, usage := range answer.Value {
+			if t, ok := s.Tasks.Get(id); ok && t.NodeID == answer.Node.ID {
 				all[id] = usage
 			}
 		}
