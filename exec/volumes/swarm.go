@@ -2,6 +2,8 @@ package volumes
 
 import (
 	"cmp"
+	"errors"
+	"io"
 	"os"
 	"path/filepath"
 	"slices"
@@ -191,6 +193,6 @@ func hasFiles(dir string) bool {
 		return !os.IsNotExist(err)
 	}
 	defer f.Close()
-	names, _ := f.Readdirnames(1) // the end is an error
-	return len(names) > 0
+	_, err = f.Readdirnames(1)
+	return !errors.Is(err, io.EOF) // a directory that cannot be listed may have files
 }

@@ -214,6 +214,22 @@ func TestDamagedMetadata_KeepTheDataFromPruning(t *testing.T) {
 	}
 }
 
+func TestDamagedMetadata_KeepDataThatCannotBeListed(t *testing.T) {
+	s := reopen(t, t.TempDir())
+	give(t, s, Copy, 1, "a")
+	data := s.Held()[0].Data
+	// A file can be opened but not listed, like a directory on a failing disk.
+	must(t, os.RemoveAll(data), os.WriteFile(data, []byte("rows"), 0o600))
+	if s.Held()[0].Empty() {
+		t.Error("a directory that cannot be listed counts as empty")
+	}
+	must(t, os.WriteFile(filepath.Join(filepath.Dir(data), metadataFile), []byte("{"), 0o600))
+	s = reopen(t, s.Dir())
+	if kept, err := os.ReadFile(s.Path("id1.diverged-0")); string(kept) != "rows" {
+		t.Errorf("the data was not set aside: %q, %v", kept, err)
+	}
+}
+
 func TestVisits_KeepAHomeOpenAndHaveOneWriter(t *testing.T) {
 	s := reopen(t, t.TempDir())
 	give(t, s, "", 0, "a")
