@@ -530,3 +530,21 @@ func TestSwarmBackupNow_SaysHowToEnableAnUnusedTarget(t *testing.T) {
 	w.target("offsite", "right", "")
 	w.do("POST /skep/backups/offsite/now", "", "'skep swarm backup enable offsite'")
 }
+
+// unlistedVolumes is a node's volumes that cannot be listed.
+type unlistedVolumes struct{ volumeStore }
+
+func (*unlistedVolumes) List(context.Context, bool) ([]volume.Volume, error) {
+	return nil, errors.New("input/output error")
+}
+
+func TestVolumeHolders_AManagerThatCannotListItsVolumesIsUnheard(t *testing.T) {
+	w := newVolumeSwarm(t, func(c *engine.Config) { c.Volumes = &unlistedVolumes{} })
+	var holders api.VolumeHolders
+	if err := json.Unmarshal([]byte(w.do("GET /skep/volume-holders?name=pg", "", "")), &holders); err != nil {
+		t.Fatal(err)
+	}
+	if self := w.m.Info(t.Context()).NodeID; !slices.Contains(holders.Unheard, self) {
+		t.Errorf("unheard: %v; want %s among them", holders.Unheard, self)
+	}
+}

@@ -49,13 +49,16 @@ func (a *API) PeerRoute() admin.Route {
 
 func (ed *Editor) localHere(ctx context.Context) (map[string]localVolume, error) {
 	list, err := ed.Local.List(ctx, false)
+	if err != nil {
+		return nil, err
+	}
 	byName := map[string]localVolume{}
 	for _, v := range list {
 		if mounted := len(v.Options) > 0; v.Driver != object.VolumeDriver {
 			byName[v.Name] = localVolume{Empty: !mounted && isEmptyDir(v.Mountpoint), Mounted: mounted}
 		}
 	}
-	return byName, err
+	return byName, nil
 }
 
 func isEmptyDir(dir string) bool {
