@@ -32,7 +32,7 @@ type Callers int
 const (
 	// AnyCaller is the node's own clients, and those of a manager.
 	AnyCaller Callers = iota
-	// TrustedCallers is like Anyone, but a node with admin.local_exec_only refuses managers.
+	// TrustedCallers is like AnyCaller, but a node with admin.local_exec_only refuses managers.
 	TrustedCallers
 	// ClientCallers is the node's own clients.
 	ClientCallers
