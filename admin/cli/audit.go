@@ -50,8 +50,6 @@ func auditCommand(docker command.Cli) *cobra.Command {
 		Long: "Show who changed what, and verify the audit log.\n\n" +
 			"Each node logs the API requests that it receives, and this command reads the logs of all managers. Each log is a hash chain, which is verified in full even if only some records are shown. If a chain is broken, the command exits with code 1.",
 		Args: dockercli.NoArgs,
-
-		DisableFlagsInUseLine: true,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if o.format != "table" && o.format != "json" {
 				return fmt.Errorf("invalid format %q: want table or json", o.format)
@@ -78,8 +76,6 @@ func auditTrimCommand(docker command.Cli) *cobra.Command {
 		Long: "Delete the oldest records of a node's audit log.\n\n" +
 			"The log records who deleted which records, and the rest can still be verified. If you specify both --keep and --older-than, a record is deleted only if both allow it.",
 		Args: dockercli.NoArgs,
-
-		DisableFlagsInUseLine: true,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			var done api.AuditTrimmed
 			err := apiclient.Post(cmd.Context(), docker.Client(), apiclient.Query("/skep/audit/trim", "node", node), req, &done)

@@ -29,8 +29,6 @@ func revokeCommand(docker command.Cli) *cobra.Command {
 		Long: "Revoke a user's access to all nodes of the swarm.\n\n" +
 			"All certificates issued to USER so far are rejected, and their connections are closed. Certificates that are issued later are not affected.",
 		Args: dockercli.RequiresMaxArgs(1),
-
-		DisableFlagsInUseLine: true,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if list == (len(args) == 1) {
 				return errors.New("specify either a user name or --list")

@@ -37,8 +37,6 @@ func usersCommand(docker command.Cli, madeHere func() []api.UserCertificate) *co
 		Aliases: []string{"list"},
 		Short:   "List who has access, with role, expiry and last use",
 		Args:    dockercli.NoArgs,
-
-		DisableFlagsInUseLine: true,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if format != "table" && format != "json" {
 				return fmt.Errorf("invalid format %q: want table or json", format)

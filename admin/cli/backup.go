@@ -35,10 +35,8 @@ func backupCommand(docker command.Cli) *cobra.Command {
 The file contains services, networks, secrets, configs, nodes, join tokens and the
 root CA, but no images or volumes. Without --passphrase-file it is encrypted with
 the unlock key; if the swarm has none, you are asked for a passphrase.`,
-		Args: dockercli.ExactArgs(1),
-
-		DisableFlagsInUseLine: true,
-		ValidArgsFunction:     cobra.FixedCompletions(nil, cobra.ShellCompDirectiveDefault),
+		Args:              dockercli.ExactArgs(1),
+		ValidArgsFunction: cobra.FixedCompletions(nil, cobra.ShellCompDirectiveDefault),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return saveBackup(cmd.Context(), docker, args[0], keyFile)
 		},

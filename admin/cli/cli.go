@@ -127,6 +127,7 @@ func (c Config) runLight(ctx context.Context, args []string) error {
 	root := &cobra.Command{Use: "skep", SilenceErrors: true, SilenceUsage: true}
 	root.SetFlagErrorFunc(dockercli.FlagErrorFunc)
 	root.AddCommand(bootCommand(c), resetCommand(c), helloCommand(c))
+	omitFlagsInUsage(root)
 	root.SetArgs(args)
 	return root.ExecuteContext(ctx)
 }

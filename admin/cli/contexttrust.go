@@ -22,8 +22,6 @@ For another address, add --context NAME -H tcp://ADDRESS:2376. If the context
 pins its managers, specify the fingerprint from the machine's console or log.`,
 		Args:        dockercli.RequiresMaxArgs(1),
 		Annotations: map[string]string{apiclient.Local: ""},
-
-		ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			name := cli.CurrentContext()
 			if name == command.DefaultContextName {

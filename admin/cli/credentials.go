@@ -62,9 +62,6 @@ The CAs are stored in skep/SWARM, below docker's configuration directory.`,
 			return dockercli.ExactArgs(1)(cmd, args)
 		},
 		Annotations: map[string]string{apiclient.Local: ""},
-
-		DisableFlagsInUseLine: true,
-		ValidArgsFunction:     cobra.NoFileCompletions,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return makeCredentials(docker, stdout, args[0], o)
 		},

@@ -26,9 +26,7 @@ func dashboardCommand(docker command.Cli) *cobra.Command {
 		Use:   "dashboard [OPTIONS]",
 		Short: "Show the swarm in a browser, with your current permissions",
 		Args:  dockercli.NoArgs,
-
-		DisableFlagsInUseLine: true,
-		RunE:                  func(cmd *cobra.Command, _ []string) error { return serveDashboard(cmd.Context(), docker, port) },
+		RunE:  func(cmd *cobra.Command, _ []string) error { return serveDashboard(cmd.Context(), docker, port) },
 	}
 	cmd.Flags().Uint16VarP(&port, "port", "p", 0, "Port on 127.0.0.1 (default: a free one)")
 	return cmd

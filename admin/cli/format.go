@@ -25,8 +25,6 @@ func swarmLevelCommand(docker command.Cli) *cobra.Command {
 			"The format level is the version of the swarm's stored state. A manager can be downgraded to an older version of Skep only if that version supports the swarm's level. " +
 			"The level is raised when a feature needs it, a week after all managers were updated, or with --raise.",
 		Args: dockercli.NoArgs,
-
-		DisableFlagsInUseLine: true,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if raise {
 				resp, err := apiclient.Request(cmd.Context(), docker.Client(), http.MethodPost, "/skep/format/raise", http.NoBody)

@@ -59,6 +59,16 @@ func takeGroups(root *cobra.Command) string {
 	return b.String()
 }
 
+// omitFlagsInUsage keeps cobra from appending "[flags]" to the usage lines that already say "[OPTIONS]".
+func omitFlagsInUsage(cmd *cobra.Command) {
+	if strings.Contains(cmd.Use, "[OPTIONS]") {
+		cmd.DisableFlagsInUseLine = true
+	}
+	for _, sub := range cmd.Commands() {
+		omitFlagsInUsage(sub)
+	}
+}
+
 // suggest adds similar commands to the error for an unknown one.
 func suggest(root *cobra.Command, args []string, err error) error {
 	cmd, rest, _ := root.Find(args)

@@ -47,8 +47,6 @@ func imageConfigCommand() *cobra.Command {
 		Short:       "Add a node file, and the files that it refers to, to an OS image",
 		Args:        dockercli.ExactArgs(1),
 		Annotations: map[string]string{apiclient.Local: ""},
-
-		DisableFlagsInUseLine: true,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			files, check, err := o.read(cmd.ErrOrStderr())
 			if err != nil {

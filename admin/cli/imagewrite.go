@@ -47,9 +47,7 @@ A disk is /dev/sdX on Linux, /dev/diskN on macOS, \\.\PhysicalDriveN on Windows.
 A disk that is in use is refused. All data on the disk is erased.`,
 		Args:        dockercli.ExactArgs(2),
 		Annotations: map[string]string{apiclient.Local: ""},
-
-		DisableFlagsInUseLine: true,
-		RunE:                  func(cmd *cobra.Command, args []string) error { return w.run(cmd, args[0], args[1]) },
+		RunE:        func(cmd *cobra.Command, args []string) error { return w.run(cmd, args[0], args[1]) },
 	}
 	w.flags(cmd)
 	cmd.Flags().Var(&w.room, "size", "Size of a new file; it uses disk space only as the machine fills it")

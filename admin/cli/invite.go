@@ -38,9 +38,6 @@ Run it as an admin of a running swarm, for example as root on a manager. From
 then on all nodes listen on port ` + apiPort + `, including nodes that join later.
 The context still works after a restore. Other certificates keep working.`,
 		Args: dockercli.ExactArgs(1),
-
-		DisableFlagsInUseLine: true,
-		ValidArgsFunction:     cobra.NoFileCompletions,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if o.user = args[0]; strings.TrimSpace(o.user) == "" {
 				return errors.New("the name of the user is empty")
@@ -147,8 +144,6 @@ Most nodes get the users from the swarm. This command updates the node files of
 those that do not: nodes with an encrypted data partition or admin.local_exec_only, and
 all nodes until an upgrade to 1.0 is complete.`,
 		Args: dockercli.NoArgs,
-
-		ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			nodes, err := prepareNodes(cmd.Context(), docker, nil, false)
 			switch {

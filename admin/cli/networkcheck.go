@@ -29,8 +29,6 @@ func networkCheckCommand(docker command.Cli) *cobra.Command {
 			"echo request (ping) to each endpoint. Nothing is changed or repaired. Exits with code 1 if anything is wrong.\n\n" +
 			"If the swarm uses WireGuard, the paths between the nodes are checked too. Without NETWORK, only those paths are checked.",
 		Args: dockercli.RequiresMaxArgs(1),
-
-		DisableFlagsInUseLine: true,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if format != "table" && format != "json" {
 				return fmt.Errorf("invalid format %q: want table or json", format)

@@ -25,8 +25,6 @@ func bootCommand(c Config) *cobra.Command {
 		Short:       "Run this machine as a node",
 		Args:        dockercli.NoArgs,
 		Annotations: map[string]string{apiclient.Local: ""},
-
-		DisableFlagsInUseLine: true,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if c.Boot == nil {
 				return errors.New("boot is not part of this build")
@@ -46,8 +44,6 @@ func resetCommand(c Config) *cobra.Command {
 		Short:       "Remove a stopped node from this machine: containers, networks and all data",
 		Args:        dockercli.NoArgs,
 		Annotations: map[string]string{apiclient.Local: ""},
-
-		DisableFlagsInUseLine: true,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			switch {
 			case c.Reset == nil || c.Halt == nil:
@@ -94,8 +90,6 @@ func helloCommand(c Config) *cobra.Command {
 		Short:       "Serve a test page that shows which client sent the request and which server answered it",
 		Args:        dockercli.NoArgs,
 		Annotations: map[string]string{apiclient.Local: ""},
-
-		DisableFlagsInUseLine: true,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return ended(cmd.Context(), hello.Run(cmd.Context(), hello.Config{Listen: listen, Out: c.Stdout}))
 		},

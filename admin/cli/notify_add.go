@@ -31,8 +31,6 @@ func addCommand(docker command.Cli) *cobra.Command {
 		Use:   "add [OPTIONS] URL",
 		Short: "Send alerts to a URL when a problem has lasted a minute and when it is resolved, or send heartbeats",
 		Args:  dockercli.RequiresMaxArgs(1),
-
-		DisableFlagsInUseLine: true,
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			if err = setTarget(cmd, &req, heartbeat, args); err != nil {
 				return err

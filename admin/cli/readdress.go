@@ -21,8 +21,6 @@ func swarmReaddressCommand(docker command.Cli) *cobra.Command {
 		Long: "Change this node's advertised address, or the addresses of its managers.\n\n" +
 			"The node keeps its identity and its tasks. This also works while the swarm has no leader.",
 		Args: dockercli.NoArgs,
-
-		DisableFlagsInUseLine: true,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if advertise == "" && len(managers) == 0 {
 				return errors.New("specify --advertise-addr or --manager")

@@ -37,9 +37,6 @@ You must be an admin, or have the CAs that 'skep credentials SWARM' created. The
 context changes only after a node has accepted the new certificate. The old one
 stays valid until it expires.`,
 		Args: dockercli.NoArgs,
-
-		DisableFlagsInUseLine: true,
-		ValidArgsFunction:     cobra.NoFileCompletions,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			cert := connect.Certificate(cli.DockerEndpoint().TLSData)
 			if cert == nil || cli.CurrentContext() == command.DefaultContextName {

@@ -51,9 +51,7 @@ nothing outside that node. The real swarm can keep running.`,
 			}
 			return dockercli.ExactArgs(1)(cmd, args)
 		},
-
-		DisableFlagsInUseLine: true,
-		ValidArgsFunction:     cobra.FixedCompletions(nil, cobra.ShellCompDirectiveDefault),
+		ValidArgsFunction: cobra.FixedCompletions(nil, cobra.ShellCompDirectiveDefault),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if target != "" {
 				return restoreFromTarget(cmd.Context(), docker, target, o)

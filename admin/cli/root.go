@@ -36,13 +36,12 @@ func kept() []string {
 // newRoot returns the whole tree of commands.
 func newRoot(c Config, docker command.Cli) (*cobra.Command, *flags.ClientOptions) {
 	root := &cobra.Command{
-		Use:                   "skep [OPTIONS] COMMAND [ARG...]",
-		Short:                 "A container cluster in one binary",
-		SilenceUsage:          true,
-		SilenceErrors:         true,
-		TraverseChildren:      true,
-		DisableFlagsInUseLine: true,
-		Version:               fmt.Sprintf("%s, build %s", c.Version, c.Commit),
+		Use:              "skep [OPTIONS] COMMAND [ARG...]",
+		Short:            "A container cluster in one binary",
+		SilenceUsage:     true,
+		SilenceErrors:    true,
+		TraverseChildren: true,
+		Version:          fmt.Sprintf("%s, build %s", c.Version, c.Commit),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 {
 				return command.ShowHelp(docker.Err())(cmd, args)
@@ -103,6 +102,7 @@ func newRoot(c Config, docker command.Cli) (*cobra.Command, *flags.ClientOptions
 	root.AddCommand(backupCommand(docker), restoreCommand(docker))
 	takeEverydayTimes(root)
 	examples.Add(root)
+	omitFlagsInUsage(root)
 	rename(root)
 	putOwnFirst(root)
 	gate(root, docker)

@@ -40,8 +40,6 @@ func statusCommand(docker command.Cli) *cobra.Command {
 			}
 			return dockercli.NoArgs(cmd, args)
 		},
-
-		DisableFlagsInUseLine: true,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			show, ok := map[string]func(view, io.Writer) error{"table": view.print, "json": view.printJSON}[format]
 			if !ok {

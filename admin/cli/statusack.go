@@ -27,8 +27,6 @@ func ackCommand(docker command.Cli) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "ack [OPTIONS] PROBLEM [PROBLEM...]",
 		Short: "Acknowledge warnings, by ID or kind, so that they trigger no alerts",
-
-		DisableFlagsInUseLine: true,
 		RunE: func(cmd *cobra.Command, names []string) error {
 			timed := cmd.Flags().Changed("for")
 			length, valid := schedule.ParseDuration(period)

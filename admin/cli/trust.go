@@ -32,8 +32,6 @@ func trustCheckCommand(docker command.Cli) *cobra.Command {
 		Long: "Show whether a node is allowed to run an image, by which rule, and why.\n\n" +
 			"The rules are set by images.trust in the node file. The image is not pulled. Exits with code 1 if the node refuses it.",
 		Args: dockercli.ExactArgs(1),
-
-		DisableFlagsInUseLine: true,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			var d struct {
 				Node, Rule, Reason string

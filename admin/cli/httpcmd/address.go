@@ -51,7 +51,7 @@ func addCommand(docker command.Cli) *cobra.Command {
 	var constraints []string
 	cmd := &cobra.Command{
 		Use: "add [OPTIONS] ADDRESS", Short: "Add a floating IP, which must be an unused address in the nodes' subnet",
-		Args: dockercli.ExactArgs(1), DisableFlagsInUseLine: true,
+		Args: dockercli.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			return add(c.Context(), docker, api.NewAddress{Address: args[0], Constraints: constraints})
 		},

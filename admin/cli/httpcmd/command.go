@@ -51,8 +51,6 @@ func enableCommand(docker command.Cli) *cobra.Command {
 		Long: "Run the proxy on ports 80 and 443, or change its settings. An option that is left out keeps its value.\n" +
 			"This accepts the terms of the certificate authority.",
 		Args: dockercli.NoArgs,
-
-		DisableFlagsInUseLine: true,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			given := cmd.Flags().Changed
 			s.Constraints = slices.DeleteFunc(append([]string{}, s.Constraints...), func(c string) bool { return c == "" })

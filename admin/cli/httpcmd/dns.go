@@ -53,8 +53,6 @@ func addDNSCommand(docker command.Cli) *cobra.Command {
 		Short: "Test a DNS provider, and use it for the DNS challenges of a zone",
 		Long:  "Test a DNS provider, and use it for the DNS challenges of a zone. This replaces the zone's current provider.",
 		Args:  dockercli.RequiresMinArgs(1),
-
-		DisableFlagsInUseLine: true,
 		RunE: func(c *cobra.Command, args []string) (err error) {
 			if req.Kind == "" {
 				return errors.New("specify --provider: rfc2136, cloudflare, hetzner or command")

@@ -22,8 +22,6 @@ func listCommand(docker command.Cli) *cobra.Command {
 	var wide bool
 	cmd := &cobra.Command{
 		Use: "ls [OPTIONS]", Aliases: []string{"list"}, Short: "List routes, their backends and their certificates", Args: dockercli.NoArgs,
-
-		DisableFlagsInUseLine: true,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if format != "table" && format != "json" {
 				return fmt.Errorf("invalid --format %q: want table or json", format)

@@ -55,8 +55,6 @@ func logsCommand(docker command.Cli) *cobra.Command {
 	var since, until, status, tail string
 	cmd := &cobra.Command{
 		Use: "logs [OPTIONS] [SERVICE]", Short: "Show the latest HTTP requests that the proxy served on all nodes", Args: dockercli.RequiresMaxArgs(1),
-
-		DisableFlagsInUseLine: true,
 		RunE: func(c *cobra.Command, args []string) error {
 			if len(args) > 0 {
 				l.filter.Service = args[0]

@@ -24,8 +24,6 @@ func renewCommand(docker command.Cli) *cobra.Command {
 		Short: "Get new certificates now, and wait for them",
 		Long: "Get new certificates now, within the CA's rate limits, and wait for them.\n" +
 			"Without arguments, this renews the certificates that are missing, failing or about to expire.",
-
-		DisableFlagsInUseLine: true,
 		RunE: func(c *cobra.Command, names []string) error {
 			if req.All && len(names) > 0 {
 				return errors.New("specify either names or --all")

@@ -76,7 +76,7 @@ func Command(cli command.Cli) *cobra.Command {
 
 func subcommand(cli command.Cli, use, short string, run func(*session, context.Context, []string) error) *cobra.Command {
 	var o options
-	cmd := &cobra.Command{Use: use, Short: short, Args: dockercli.NoArgs, DisableFlagsInUseLine: true}
+	cmd := &cobra.Command{Use: use, Short: short, Args: dockercli.NoArgs}
 	name, flags := cmd.Name(), cmd.Flags()
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		return o.open(cmd.Context(), cli, name != "plan", func(s *session) error { return run(s, cmd.Context(), args) })

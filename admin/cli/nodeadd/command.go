@@ -64,8 +64,6 @@ func Command(docker command.Cli, cfg Config) *cobra.Command {
 		Long:        help,
 		Args:        dockercli.RequiresMinArgs(1),
 		Annotations: map[string]string{apiclient.Local: ""},
-
-		DisableFlagsInUseLine: true,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			machines, err := parseMachines(docker, args)
 			if err = errors.Join(err, o.check(cmd, len(args))); err != nil {

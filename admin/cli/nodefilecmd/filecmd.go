@@ -32,9 +32,6 @@ func Command(docker command.Cli) *cobra.Command {
 		RunE: command.ShowHelp(docker.Err()),
 	}
 	cmd.AddCommand(getCommand(docker), editCommand(docker), applyCommand(docker), historyCommand(docker), rollbackCommand(docker), confirmCommand(docker))
-	for _, sub := range cmd.Commands() {
-		sub.DisableFlagsInUseLine = true
-	}
 	return cmd
 }
 

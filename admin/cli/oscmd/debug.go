@@ -27,9 +27,7 @@ func osDebugCommand(docker command.Cli) *cobra.Command {
 			"The container shares the machine's processes, network and devices, and has the machine's files in /host. It is removed when the shell exits. " +
 			"Any image with a shell will do, such as alpine.",
 		Args: dockercli.RequiresMinArgs(1),
-
-		DisableFlagsInUseLine: true,
-		RunE:                  func(cmd *cobra.Command, args []string) error { return debug(cmd.Context(), docker, node, args) },
+		RunE: func(cmd *cobra.Command, args []string) error { return debug(cmd.Context(), docker, node, args) },
 	}
 	cmd.Flags().SetInterspersed(false)
 	apiclient.NodeFlag(cmd, &node)
@@ -82,8 +80,6 @@ func osReportCommand(docker command.Cli) *cobra.Command {
 		Use:   "report [OPTIONS]",
 		Short: "Save a node's logs, status and settings in one archive, without secrets",
 		Args:  dockercli.NoArgs,
-
-		DisableFlagsInUseLine: true,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			resp, err := apiclient.Request(cmd.Context(), docker.Client(), http.MethodGet, apiclient.Query("/skep/os/report", "node", node), http.NoBody)
 			if err != nil {

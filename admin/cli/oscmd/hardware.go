@@ -24,8 +24,6 @@ func listCommand[T any](docker command.Cli, name, short string, rows func(T) [][
 		Use:   name + " [OPTIONS]",
 		Short: short,
 		Args:  dockercli.NoArgs,
-
-		DisableFlagsInUseLine: true,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if format != "table" && format != "json" {
 				return fmt.Errorf("invalid format %q: expected table or json", format)

@@ -50,8 +50,6 @@ func osStatusCommand(docker command.Cli) *cobra.Command {
 		Use:   "status [OPTIONS]",
 		Short: "Show the OS versions installed on a node, and which one boots next",
 		Args:  dockercli.NoArgs,
-
-		DisableFlagsInUseLine: true,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if format != "table" && format != "json" {
 				return fmt.Errorf("invalid format %q: expected table or json", format)
@@ -108,8 +106,6 @@ func osLogsCommand(docker command.Cli) *cobra.Command {
 		Args:  dockercli.RequiresMaxArgs(1),
 
 		ValidArgs: osimage.LogKinds(),
-
-		DisableFlagsInUseLine: true,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			path := apiclient.Query("/skep/os/logs", "node", node, "kind", strings.Join(args, ""))
 			resp, err := apiclient.Request(cmd.Context(), docker.Client(), http.MethodGet, path, http.NoBody)
@@ -141,8 +137,6 @@ func osRollbackCommand(docker command.Cli) *cobra.Command {
 		Use:   "rollback [OPTIONS]",
 		Short: "Reboot a node into its previous OS version",
 		Args:  dockercli.NoArgs,
-
-		DisableFlagsInUseLine: true,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			resp, err := apiclient.Request(cmd.Context(), docker.Client(), http.MethodPost, apiclient.Query("/skep/os/rollback", "node", node, "force", forceParam(cmd)), http.NoBody)
 			if err != nil {
@@ -167,8 +161,6 @@ func osPowerCommand(docker command.Cli, name, short string) *cobra.Command {
 		Use:   name + " [OPTIONS]",
 		Short: short,
 		Args:  dockercli.NoArgs,
-
-		DisableFlagsInUseLine: true,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return post(cmd, docker, apiclient.Query("/skep/os/"+name, "node", node, "force", forceParam(cmd)))
 		},
@@ -192,8 +184,6 @@ func osResetCommand(docker command.Cli) *cobra.Command {
 		Use:   "reset [OPTIONS]",
 		Short: "Erase all data on this node and reboot it",
 		Args:  dockercli.NoArgs,
-
-		DisableFlagsInUseLine: true,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			var file api.NodeFile
 			if err := apiclient.Get(cmd.Context(), docker.Client(), "/skep/node-file", &file); err == nil {
@@ -220,8 +210,6 @@ func osInstallCommand(docker command.Cli) *cobra.Command {
 		Long: "Install the OS image on a disk of a node that runs from memory (booted from the ISO or by PXE). The node's current " +
 			"node file and the files next to it are copied too.\n\nA local image is uploaded to the node; a URL is downloaded by the node.",
 		Args: dockercli.ExactArgs(2),
-
-		DisableFlagsInUseLine: true,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			disk, source := args[0], args[1]
 			confirm := ""

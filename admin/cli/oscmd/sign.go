@@ -26,8 +26,6 @@ func osKeyCommand(docker command.Cli) *cobra.Command {
 			"set it as os.update_key in the node file of each node.",
 		Args:        dockercli.ExactArgs(1),
 		Annotations: map[string]string{apiclient.Local: ""},
-
-		DisableFlagsInUseLine: true,
 		RunE: func(_ *cobra.Command, args []string) error {
 			var password string
 			if passwordFile != "" {
@@ -90,8 +88,6 @@ func osSignCommand(docker command.Cli) *cobra.Command {
 			return dockercli.RequiresRangeArgs(2, 3)(cmd, args)
 		},
 		Annotations: map[string]string{apiclient.Local: ""},
-
-		DisableFlagsInUseLine: true,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if o.file != "" && (cmd.Flags().Changed("version") || cmd.Flags().Changed("arch")) {
 				return errors.New("--version and --arch apply only to updates, and cannot be used with --file")

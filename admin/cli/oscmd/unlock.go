@@ -68,8 +68,6 @@ func osRecoveryKeyCommand(docker command.Cli) *cobra.Command {
 		Use:   "recovery-key [OPTIONS]",
 		Short: "Show the recovery key, which unlocks a machine's data partition without its TPM",
 		Args:  dockercli.NoArgs,
-
-		DisableFlagsInUseLine: true,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			var reply api.DiskKey
 			if err := apiclient.Post(cmd.Context(), docker.Client(), apiclient.Query("/skep/os/recovery-key", "node", node), nil, &reply); err != nil {

@@ -51,8 +51,6 @@ func osUpdateCommand(docker command.Cli) *cobra.Command {
 			"With --all, the nodes are updated one at a time: workers, then managers, and the leader last. The update stops at the first " +
 			"failure. You can interrupt it at any time; run the same command again to continue. At the end, the services are rebalanced.",
 		Args: dockercli.ExactArgs(1),
-
-		DisableFlagsInUseLine: true,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if all && (u.node != "" || detach) {
 				return errors.New("--all cannot be used with --node or --detach")

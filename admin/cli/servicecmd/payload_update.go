@@ -51,8 +51,6 @@ func PayloadCommand(docker command.Cli, kind string) *cobra.Command {
 		Short: fmt.Sprintf("Replace the data of a %s, and update the services that use it", kind),
 		Long:  fmt.Sprintf("Replace the data of a %s, and update the services that use it. Without a file, only update the services that still use older data.", kind),
 		Args:  dockercli.RequiresRangeArgs(1, 2),
-
-		DisableFlagsInUseLine: true,
 		RunE: func(c *cobra.Command, args []string) error {
 			ctx := c.Context()
 			if err := apiclient.Get(ctx, docker.Client(), "/"+kind+"s/"+url.PathEscape(args[0]), &u.current); err != nil {

@@ -38,8 +38,7 @@ func RebalanceCommand(docker command.Cli) *cobra.Command {
 		Long: "Spread the tasks of services evenly over the nodes. Without arguments, all services are rebalanced.\n\n" +
 			"Tasks move one at a time, following the service's update order (stop-first or start-first). Tasks with volumes stay where they are. " +
 			"If you interrupt the command, the move in progress is finished and no other is started.",
-		DisableFlagsInUseLine: true,
-		RunE:                  func(cmd *cobra.Command, args []string) error { return r.services(cmd.Context(), args) },
+		RunE: func(cmd *cobra.Command, args []string) error { return r.services(cmd.Context(), args) },
 	}
 	cmd.Flags().BoolVarP(&r.detach, "detach", "d", false, "Exit immediately; the managers move the tasks in the background")
 	return cmd

@@ -34,7 +34,6 @@ func SwarmBackupCommand(docker command.Cli) *cobra.Command {
 	}
 	for _, sub := range []*cobra.Command{c.enable(), c.disable(), c.now(), c.list()} {
 		sub.DisableFlagsInUseLine = true
-		sub.ValidArgsFunction = cobra.NoFileCompletions
 		group.AddCommand(sub)
 	}
 	return group
