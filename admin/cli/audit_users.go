@@ -28,9 +28,8 @@ type access struct {
 	State string
 }
 
-// usersCommand returns skep credentials ls. madeHere returns the certificates that this computer
-// has made for the swarm.
-func usersCommand(docker command.Cli, madeHere func() []api.UserCertificate) *cobra.Command {
+// usersCommand returns skep credentials ls. It includes the certificates that this computer has made for the swarm.
+func usersCommand(docker command.Cli) *cobra.Command {
 	var format string
 	cmd := &cobra.Command{
 		Use:     "ls [OPTIONS]",
@@ -45,7 +44,7 @@ func usersCommand(docker command.Cli, madeHere func() []api.UserCertificate) *co
 			if err := apiclient.Get(cmd.Context(), docker.Client(), revocations, &revoked); err != nil {
 				return err
 			}
-			all, err := certificates(cmd.Context(), docker.Client(), docker.Err(), madeHere())
+			all, err := certificates(cmd.Context(), docker.Client(), docker.Err(), issuedHere(docker))
 			if err != nil {
 				return err
 			}

@@ -20,11 +20,7 @@ import (
 )
 
 // nameAwaitedNodes makes "swarm ca --rotate" name the nodes that it waits for. Docker's progress only counts them.
-func nameAwaitedNodes(root *cobra.Command, docker command.Cli) {
-	cmd, _, err := root.Find([]string{"swarm", "ca"})
-	if err != nil {
-		return
-	}
+func nameAwaitedNodes(cmd *cobra.Command, docker command.Cli) {
 	run := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		isSet := func(flag string) bool { return cmd.Flag(flag).Value.String() == "true" }

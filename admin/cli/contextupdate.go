@@ -14,11 +14,7 @@ import (
 
 // keepContextKeys wraps "context update" so that changing only a context's TCP address keeps its certificates. docker's command
 // would delete them, and the user may have no other copy. They are read before it runs, and written back afterwards.
-func keepContextKeys(root *cobra.Command, cli command.Cli) {
-	cmd, _, err := root.Find([]string{"context", "update"})
-	if err != nil {
-		return
-	}
+func keepContextKeys(cmd *cobra.Command, cli command.Cli) {
 	run := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		endpoint, _ := cmd.Flags().GetStringToString("docker") // docker defines it

@@ -22,16 +22,10 @@ const (
 
 // warnOfTakenPorts makes swarm init and swarm join print the node's warnings about its ports. They do
 // not fail for them: a swarm without overlay networks works, and the port may be freed later.
-func warnOfTakenPorts(root *cobra.Command, docker command.Cli) {
-	for _, name := range []string{"init", "join"} {
-		cmd, _, err := root.Find([]string{"swarm", name})
-		if err != nil {
-			continue
-		}
-		cmd.PostRun = func(cmd *cobra.Command, _ []string) {
-			for _, line := range portWarnings(cmd.Context(), docker.Client()) {
-				fmt.Fprintln(docker.Err(), oneLine(renamed(line)))
-			}
+func warnOfTakenPorts(cmd *cobra.Command, docker command.Cli) {
+	cmd.PostRun = func(cmd *cobra.Command, _ []string) {
+		for _, line := range portWarnings(cmd.Context(), docker.Client()) {
+			fmt.Fprintln(docker.Err(), oneLine(renamed(line)))
 		}
 	}
 }

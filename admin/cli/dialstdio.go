@@ -14,15 +14,11 @@ import (
 )
 
 // multiplexDialStdio lets "system dial-stdio", which a client runs over ssh, serve all of that client's connections.
-func multiplexDialStdio(root *cobra.Command, docker command.Cli) {
-	cmd, _, err := root.Find([]string{"system", "dial-stdio"})
-	if err != nil {
-		return
-	}
+func multiplexDialStdio(cmd *cobra.Command, docker command.Cli) {
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		// "node add --name" on a server changes its user's current context, perhaps to an ssh login to this very
 		// server. Following that would log in again and again.
-		isChosen := root.Flags().Changed("context") || os.Getenv(command.EnvOverrideContext) != ""
+		isChosen := cmd.Root().Flags().Changed("context") || os.Getenv(command.EnvOverrideContext) != ""
 		current, err := connect.OpenSwarm(docker, docker.CurrentContext(), nil)
 		if err == nil && current.HasAddedMachines() && !isChosen {
 			return sshconn.Serve(cmd.Context(), docker.In(), docker.Out(), dialOwnNode)

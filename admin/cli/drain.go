@@ -19,11 +19,7 @@ import (
 const localDataTimeout = 2 * time.Second
 
 // warnOfDrains makes node update name the data that a drain does not move. Docker's reply has no place for a warning.
-func warnOfDrains(root *cobra.Command, docker command.Cli) {
-	cmd, _, err := root.Find([]string{"node", "update"})
-	if err != nil {
-		return
-	}
+func warnOfDrains(cmd *cobra.Command, docker command.Cli) {
 	cmd.PreRun = func(cmd *cobra.Command, args []string) {
 		drains := cmd.Flag("availability").Value.String() == "drain"
 		tasksWait := strings.Contains(cmd.Flag("label-add").Value.String(), labelspec.Maintenance)

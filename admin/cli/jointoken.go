@@ -12,11 +12,7 @@ import (
 
 // refuseHiddenTokens makes swarm join-token fail for a user who is no admin. The server cannot refuse it:
 // the command only inspects the swarm, which every role may do.
-func refuseHiddenTokens(root *cobra.Command, docker command.Cli) {
-	cmd, _, err := root.Find([]string{"swarm", "join-token"})
-	if err != nil {
-		return
-	}
+func refuseHiddenTokens(cmd *cobra.Command, docker command.Cli) {
 	run := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		reply, err := docker.Client().SwarmInspect(cmd.Context(), client.SwarmInspectOptions{})

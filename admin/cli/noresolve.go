@@ -13,10 +13,9 @@ import (
 // obeyNoResolve makes "service update --no-resolve-image" leave a tag unpinned. docker's command never resolves the tag to a
 // digest, so Skep's server does that for it. The server recognises the command by the parameter rollback=none, which no other
 // client sends. To turn the lookup off, we therefore remove that parameter, which has no other effect.
-func obeyNoResolve(root *cobra.Command, docker command.Cli) {
-	cmd, _, err := root.Find([]string{"service", "update"})
+func obeyNoResolve(cmd *cobra.Command, docker command.Cli) {
 	cli, intercepts := docker.(apiclient.Interceptor)
-	if err != nil || !intercepts {
+	if !intercepts {
 		return
 	}
 	run := cmd.RunE

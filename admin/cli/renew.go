@@ -110,11 +110,7 @@ func (o credentialsOptions) signAgain(ctx context.Context, cli command.Cli, c *c
 }
 
 // importOverContexts lets "context import" replace a context by its successor. docker's command refuses any name that exists.
-func importOverContexts(root *cobra.Command, cli command.Cli) {
-	cmd, _, err := root.Find([]string{"context", "import"})
-	if err != nil {
-		return
-	}
+func importOverContexts(cmd *cobra.Command, cli command.Cli) {
 	run := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		name, path := args[0], args[1]

@@ -3,6 +3,7 @@ package cli
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	dockercli "github.com/docker/cli/cli"
 	"github.com/docker/cli/cli/command"
@@ -10,7 +11,6 @@ import (
 	"github.com/docker/cli/cli/flags"
 	"github.com/spf13/cobra"
 
-	"skep/admin/api"
 	"skep/admin/cli/examples"
 	"skep/admin/cli/historycmd"
 	"skep/admin/cli/httpcmd"
@@ -62,44 +62,8 @@ func newRoot(c Config, docker command.Cli) (*cobra.Command, *flags.ClientOptions
 	root.Annotations["additionalHelp"] = ""
 
 	adopt(root, docker)
-	stackcmd.ReplaceBuild(root, docker)
-	volumecmd.Extend(root, docker)
-	stackcmd.Extend(root, docker)
-	servicecmd.ExtendStats(root, docker)
-	servicecmd.ExtendUpdate(root, docker)
-	servicecmd.KeepLogOptions(root, docker)
-	root.AddCommand(dashboardCommand(docker), httpcmd.AddressCommand(docker))
-	root.AddCommand(migrate.Command(docker), historycmd.UsageCommand(docker), historycmd.TimelineCommand(docker))
-	refuseSwapUpdates(root)
-	refuseHiddenTokens(root, docker)
-	extendUnlock(root, docker)
-	nameAwaitedNodes(root, docker)
-	obeyNoResolve(root, docker)
-	addWholeDisk(root, docker)
-	keepContextKeys(root, docker)
-	importOverContexts(root, docker)
-	stackcmd.ExtendServiceLogs(root, docker)
-	warnOfTakenPorts(root, docker)
-	warnOfDrains(root, docker)
-	addWireGuardFlags(root, docker)
-	multiplexDialStdio(root, docker)
-	root.AddCommand(bootCommand(c), resetCommand(c), helloCommand(c), statusCommand(docker), credentialsCommand(docker, c.Stdout), oscmd.Command(docker))
-	root.AddCommand(nodefilecmd.Command(docker), auditCommand(docker), notifyCommand(docker), httpcmd.Command(docker), manualCommand(c.Version))
-	for parent, own := range map[string][]*cobra.Command{
-		"config": {checkCommand(docker), showCommand(docker), servicecmd.PayloadCommand(docker, "config")}, "network": {networkCheckCommand(docker)},
-		"image":       {imageConfigCommand(), imageWriteCommand(docker), imageTrustCommand(docker)},
-		"context":     {contextCurlCommand(docker), contextTrustCommand(docker)},
-		"node":        {nodeAddCommand(c, docker)},
-		"secret":      {servicecmd.PayloadCommand(docker, "secret")},
-		"service":     {servicecmd.RebalanceCommand(docker)},
-		"credentials": {inviteCommand(docker), addNodesCommand(docker), renewCommand(docker), usersCommand(docker, func() []api.UserCertificate { return issuedHere(docker) }), revokeCommand(docker)},
-		"swarm":       {swarmLevelCommand(docker), swarmReaddressCommand(docker), volumecmd.SwarmBackupCommand(docker)},
-	} {
-		if cmd, _, err := root.Find([]string{parent}); err == nil {
-			cmd.AddCommand(own...)
-		}
-	}
-	root.AddCommand(backupCommand(docker), restoreCommand(docker))
+	extend(root, docker)
+	addOwn(root, c, docker)
 	takeEverydayTimes(root)
 	examples.Add(root)
 	omitFlagsInUsage(root)
@@ -120,4 +84,54 @@ func adopt(root *cobra.Command, docker command.Cli) {
 		all.RemoveCommand(cmd)
 		root.AddCommand(cmd)
 	}
+}
+
+// find returns a command that the tree is known to have, such as "swarm init".
+func find(root *cobra.Command, path string) *cobra.Command {
+	cmd, _, _ := root.Find(strings.Fields(path))
+	return cmd
+}
+
+// extend changes docker's commands.
+func extend(root *cobra.Command, docker command.Cli) {
+	stackcmd.ReplaceBuild(root, docker)
+	volumecmd.Extend(root, docker)
+	stackcmd.Extend(root, docker)
+	servicecmd.ExtendStats(find(root, "stats"), docker)
+	servicecmd.ExtendUpdate(find(root, "service update"), docker)
+	servicecmd.KeepLogOptions(find(root, "service create"), docker)
+	servicecmd.KeepLogOptions(find(root, "service update"), docker)
+	refuseSwapUpdates(find(root, "service update"))
+	refuseHiddenTokens(find(root, "swarm join-token"), docker)
+	extendUnlock(find(root, "swarm unlock"), docker)
+	nameAwaitedNodes(find(root, "swarm ca"), docker)
+	obeyNoResolve(find(root, "service update"), docker)
+	addWholeDisk(find(root, "system df"), docker)
+	keepContextKeys(find(root, "context update"), docker)
+	importOverContexts(find(root, "context import"), docker)
+	stackcmd.ExtendServiceLogs(root, docker)
+	warnOfTakenPorts(find(root, "swarm init"), docker)
+	warnOfTakenPorts(find(root, "swarm join"), docker)
+	warnOfDrains(find(root, "node update"), docker)
+	addWireGuardFlag(find(root, "swarm init"), docker, "Send the traffic between nodes through WireGuard (default: if this node's address is public)")
+	addWireGuardFlag(find(root, "swarm update"), docker, "Send the traffic between nodes through WireGuard (true|false)")
+	multiplexDialStdio(find(root, "system dial-stdio"), docker)
+}
+
+// addOwn adds Skep's own commands.
+func addOwn(root *cobra.Command, c Config, docker command.Cli) {
+	root.AddCommand(dashboardCommand(docker), httpcmd.AddressCommand(docker))
+	root.AddCommand(migrate.Command(docker), historycmd.UsageCommand(docker), historycmd.TimelineCommand(docker))
+	root.AddCommand(bootCommand(c), resetCommand(c), helloCommand(c), statusCommand(docker), credentialsCommand(docker, c.Stdout), oscmd.Command(docker))
+	root.AddCommand(nodefilecmd.Command(docker), auditCommand(docker), notifyCommand(docker), httpcmd.Command(docker), manualCommand(c.Version))
+	root.AddCommand(backupCommand(docker), restoreCommand(docker))
+	find(root, "config").AddCommand(checkCommand(docker), showCommand(docker), servicecmd.PayloadCommand(docker, "config"))
+	find(root, "network").AddCommand(networkCheckCommand(docker))
+	find(root, "image").AddCommand(imageConfigCommand(), imageWriteCommand(docker), imageTrustCommand(docker))
+	find(root, "context").AddCommand(contextCurlCommand(docker), contextTrustCommand(docker))
+	find(root, "node").AddCommand(nodeAddCommand(c, docker))
+	find(root, "secret").AddCommand(servicecmd.PayloadCommand(docker, "secret"))
+	find(root, "service").AddCommand(servicecmd.RebalanceCommand(docker))
+	find(root, "credentials").AddCommand(inviteCommand(docker), addNodesCommand(docker), renewCommand(docker), usersCommand(docker), revokeCommand(docker))
+	find(root, "swarm").AddCommand(swarmLevelCommand(docker), swarmReaddressCommand(docker), volumecmd.SwarmBackupCommand(docker))
 }

@@ -153,11 +153,7 @@ func hide(cmd *cobra.Command, s server) {
 
 // refuseSwapUpdates refuses the flags for swap of service update: docker's code
 // accepts them and does not send them.
-func refuseSwapUpdates(root *cobra.Command) {
-	cmd, _, err := root.Find([]string{"service", "update"})
-	if err != nil {
-		return
-	}
+func refuseSwapUpdates(cmd *cobra.Command) {
 	cmd.PreRunE = func(cmd *cobra.Command, _ []string) error {
 		for _, name := range []string{"memory-swap", "memory-swappiness"} {
 			if cmd.Flags().Changed(name) {

@@ -15,11 +15,7 @@ import (
 
 // addWholeDisk makes "system df" go on with a table that adds up to the disk. Docker's has no rows for logs, for the
 // swarm's state, or for files outside of Skep.
-func addWholeDisk(root *cobra.Command, docker command.Cli) {
-	cmd, _, err := root.Find([]string{"system", "df"})
-	if err != nil {
-		return
-	}
+func addWholeDisk(cmd *cobra.Command, docker command.Cli) {
 	run := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if err := run(cmd, args); err != nil || cmd.Flags().Changed("format") {

@@ -9,11 +9,7 @@ import (
 )
 
 // extendUnlock adds --all, and explains Docker's "swarm is not locked", which is true only of the one manager that a context reaches.
-func extendUnlock(root *cobra.Command, docker command.Cli) {
-	cmd, _, err := root.Find([]string{"swarm", "unlock"})
-	if err != nil {
-		return
-	}
+func extendUnlock(cmd *cobra.Command, docker command.Cli) {
 	all := cmd.Flags().Bool("all", false, "Unlock every manager of the context, and report the result for each")
 	run := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {

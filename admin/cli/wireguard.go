@@ -12,29 +12,20 @@ import (
 	"skep/admin/cli/apiclient"
 )
 
-// addWireGuardFlags adds --wireguard to swarm init and swarm update. Docker's requests have no field for it, so a second
+// addWireGuardFlag adds --wireguard to swarm init or swarm update. Docker's requests have no field for it, so a second
 // request follows theirs. The gap after swarm init exposes no traffic, because the new swarm has no other node yet.
-func addWireGuardFlags(root *cobra.Command, docker command.Cli) {
-	for name, usage := range map[string]string{
-		"init":   "Send the traffic between nodes through WireGuard (default: if this node's address is public)",
-		"update": "Send the traffic between nodes through WireGuard (true|false)",
-	} {
-		cmd, _, err := root.Find([]string{"swarm", name})
-		if err != nil {
-			continue
+func addWireGuardFlag(cmd *cobra.Command, docker command.Cli, usage string) {
+	enabled, run := cmd.Flags().Bool("wireguard", false, usage), cmd.RunE
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if !cmd.Flags().Changed("wireguard") {
+			return run(cmd, args)
 		}
-		enabled, run := cmd.Flags().Bool("wireguard", false, usage), cmd.RunE
-		cmd.RunE = func(cmd *cobra.Command, args []string) error {
-			if !cmd.Flags().Changed("wireguard") {
-				return run(cmd, args)
+		if cmd.Name() == "init" || hasOtherFlags(cmd) { // otherwise docker's update has nothing to do
+			if err := run(cmd, args); err != nil {
+				return err
 			}
-			if name == "init" || hasOtherFlags(cmd) { // otherwise docker's update has nothing to do
-				if err := run(cmd, args); err != nil {
-					return err
-				}
-			}
-			return setWireGuard(cmd, docker, *enabled)
 		}
+		return setWireGuard(cmd, docker, *enabled)
 	}
 }
 

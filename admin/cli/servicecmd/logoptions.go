@@ -16,18 +16,15 @@ import (
 
 // KeepLogOptions makes "service create" and "service update" obey --log-opt without --log-driver, as "run" does.
 // Docker's commands drop it without a word.
-func KeepLogOptions(root *cobra.Command, docker command.Cli) {
-	for _, name := range []string{"create", "update"} {
-		cmd, _, _ := root.Find([]string{"service", name}) // Docker has it
-		run := cmd.RunE
-		cmd.RunE = func(cmd *cobra.Command, args []string) error {
-			given, _ := cmd.Flag("log-opt").Value.(*opts.ListOpts)
-			wouldDrop := given.Len() > 0 && cmd.Flag("log-driver").Value.String() == ""
-			if cli, ok := docker.(apiclient.Interceptor); ok && wouldDrop {
-				defer cli.Intercept(logOptions{docker.Client(), opts.ConvertKVStringsToMap(given.GetSlice())})()
-			}
-			return run(cmd, args)
+func KeepLogOptions(cmd *cobra.Command, docker command.Cli) {
+	run := cmd.RunE
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		given, _ := cmd.Flag("log-opt").Value.(*opts.ListOpts)
+		wouldDrop := given.Len() > 0 && cmd.Flag("log-driver").Value.String() == ""
+		if cli, ok := docker.(apiclient.Interceptor); ok && wouldDrop {
+			defer cli.Intercept(logOptions{docker.Client(), opts.ConvertKVStringsToMap(given.GetSlice())})()
 		}
+		return run(cmd, args)
 	}
 }
 

@@ -17,8 +17,7 @@ import (
 
 // ExtendUpdate adds --publish-private to Docker's "service update". It edits the label of the ports' addresses,
 // whereas --label-add replaces it, and so opens the ports that it does not repeat.
-func ExtendUpdate(root *cobra.Command, docker command.Cli) {
-	update, _, _ := root.Find([]string{"service", "update"}) // Docker has it
+func ExtendUpdate(update *cobra.Command, docker command.Cli) {
 	ports := update.Flags().StringSlice("publish-private", nil, "Make a published port (PORT[/udp]) listen only on 127.0.0.1")
 	run := update.RunE
 	update.RunE = func(cmd *cobra.Command, args []string) error {

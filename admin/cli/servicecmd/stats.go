@@ -25,11 +25,7 @@ const interval = 2 * time.Second
 // ExtendStats lets Docker's "stats" command show the services of the whole swarm, rather than the containers of one
 // node. In a terminal that is the default, if the server has services. Scripts rely on Docker's columns, so without
 // a terminal it needs --services.
-func ExtendStats(root *cobra.Command, docker command.Cli) {
-	cmd, _, err := root.Find([]string{"stats"})
-	if err != nil {
-		return
-	}
+func ExtendStats(cmd *cobra.Command, docker command.Cli) {
 	cmd.Short = "Show the CPU and memory usage of services or containers"
 	cmd.Long = cmd.Short + ".\n\nWith --services it shows the services of the whole swarm, or those that you name. Otherwise it shows the containers of one node. " +
 		"In a terminal, a manager shows its services unless you name containers or specify --containers."
