@@ -27,11 +27,9 @@ func swarmLevelCommand(docker command.Cli) *cobra.Command {
 		Args: dockercli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if raise {
-				resp, err := apiclient.Request(cmd.Context(), docker.Client(), http.MethodPost, "/skep/format/raise", http.NoBody)
-				if err != nil {
+				if err := apiclient.Call(cmd.Context(), docker.Client(), http.MethodPost, "/skep/format/raise", nil); err != nil {
 					return err
 				}
-				_ = resp.Body.Close()
 			}
 			var status object.FormatStatus
 			if err := apiclient.Get(cmd.Context(), docker.Client(), "/skep/format", &status); err != nil {

@@ -77,12 +77,11 @@ func each(ctx context.Context, docker command.Cli, names []string, do func(conte
 }
 
 func remove(ctx context.Context, docker command.Cli, name string) error {
-	resp, err := apiclient.Request(ctx, docker.Client(), http.MethodDelete, notifiers+"/"+name, http.NoBody)
-	if err != nil {
+	if err := apiclient.Call(ctx, docker.Client(), http.MethodDelete, notifiers+"/"+name, nil); err != nil {
 		return err
 	}
 	_, _ = fmt.Fprintln(docker.Out(), name)
-	return resp.Body.Close()
+	return nil
 }
 
 func test(ctx context.Context, docker command.Cli, names []string) error {

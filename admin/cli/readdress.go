@@ -26,11 +26,7 @@ func swarmReaddressCommand(docker command.Cli) *cobra.Command {
 				return errors.New("specify --advertise-addr or --manager")
 			}
 			query := url.Values{"advertise": {advertise}, "manager": managers}
-			resp, err := apiclient.Request(cmd.Context(), docker.Client(), http.MethodPost, "/skep/readdress?"+query.Encode(), http.NoBody)
-			if err != nil {
-				return err
-			}
-			return resp.Body.Close()
+			return apiclient.Call(cmd.Context(), docker.Client(), http.MethodPost, "/skep/readdress?"+query.Encode(), nil)
 		},
 	}
 	cmd.Flags().StringVar(&advertise, "advertise-addr", "", `Advertised address (format: "<ip|interface>[:port]")`)

@@ -79,12 +79,11 @@ func unaccept(ctx context.Context, docker command.Cli, name string) error {
 	if name == "" {
 		return errors.New("the name of a problem is empty: run 'skep status ack --list' to see the IDs")
 	}
-	resp, err := apiclient.Request(ctx, docker.Client(), http.MethodDelete, acceptedRoute+"/"+url.PathEscape(name), http.NoBody)
-	if err != nil {
+	if err := apiclient.Call(ctx, docker.Client(), http.MethodDelete, acceptedRoute+"/"+url.PathEscape(name), nil); err != nil {
 		return err
 	}
 	_, _ = fmt.Fprintln(docker.Out(), name)
-	return resp.Body.Close()
+	return nil
 }
 
 func listAccepted(ctx context.Context, docker command.Cli) error {

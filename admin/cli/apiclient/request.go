@@ -35,11 +35,19 @@ func (e *ServerError) Error() string { return "Error response from daemon: " + e
 
 // Get requests a path of Skep's own API and decodes the reply.
 func Get(ctx context.Context, c client.APIClient, path string, to any) error {
-	resp, err := Request(ctx, c, http.MethodGet, path, http.NoBody)
+	return Call(ctx, c, http.MethodGet, path, to)
+}
+
+// Call sends a request without a body, and decodes the reply unless to is nil.
+func Call(ctx context.Context, c client.APIClient, method, path string, to any) error {
+	resp, err := Request(ctx, c, method, path, http.NoBody)
 	if err != nil {
 		return err
 	}
 	defer func() { _ = resp.Body.Close() }()
+	if to == nil {
+		return nil
+	}
 	return json.NewDecoder(resp.Body).Decode(to)
 }
 

@@ -112,10 +112,9 @@ func remove(ctx context.Context, docker command.Cli, address string) error {
 	if err != nil || a.Zone() != "" {
 		return fmt.Errorf("%q is not an IP address: run 'skep address ls' to list the floating IPs", address)
 	}
-	resp, err := apiclient.Request(ctx, docker.Client(), http.MethodDelete, addresses+"/"+a.String(), http.NoBody)
-	if err != nil {
+	if err := apiclient.Call(ctx, docker.Client(), http.MethodDelete, addresses+"/"+a.String(), nil); err != nil {
 		return err
 	}
 	_, _ = fmt.Fprintln(docker.Out(), address)
-	return resp.Body.Close()
+	return nil
 }

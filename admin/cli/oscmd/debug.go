@@ -37,9 +37,7 @@ func osDebugCommand(docker command.Cli) *cobra.Command {
 // debug runs docker's command run. Another node is reached through the pool.
 func debug(ctx context.Context, docker command.Cli, node string, args []string) error {
 	// A full disk needs this. Whatever keeps it from working, run reports, too.
-	if resp, err := apiclient.Request(ctx, docker.Client(), http.MethodDelete, apiclient.Query("/skep/os/reserve", "node", node), http.NoBody); err == nil {
-		_ = resp.Body.Close()
-	}
+	_ = apiclient.Call(ctx, docker.Client(), http.MethodDelete, apiclient.Query("/skep/os/reserve", "node", node), nil)
 	line := []string{
 		"run", "--rm", "--interactive", "--privileged", "--pid=host", "--network=host", "--uts=host", "--cgroupns=host",
 		"--volume=/:/host", "--entrypoint=",

@@ -138,16 +138,12 @@ func osRollbackCommand(docker command.Cli) *cobra.Command {
 		Short: "Reboot a node into its previous OS version",
 		Args:  dockercli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			resp, err := apiclient.Request(cmd.Context(), docker.Client(), http.MethodPost, apiclient.Query("/skep/os/rollback", "node", node, "force", forceParam(cmd)), http.NoBody)
-			if err != nil {
-				return err
-			}
-			defer func() { _ = resp.Body.Close() }()
 			var to object.OSSystem
-			if err = json.NewDecoder(resp.Body).Decode(&to); err != nil {
+			path := apiclient.Query("/skep/os/rollback", "node", node, "force", forceParam(cmd))
+			if err := apiclient.Call(cmd.Context(), docker.Client(), http.MethodPost, path, &to); err != nil {
 				return err
 			}
-			_, err = fmt.Fprintf(docker.Out(), "Restarting with slot %s %s\n", apiclient.Printable(to.Slot), apiclient.Printable(to.Version))
+			_, err := fmt.Fprintf(docker.Out(), "Restarting with slot %s %s\n", apiclient.Printable(to.Slot), apiclient.Printable(to.Version))
 			return err
 		},
 	}
@@ -171,11 +167,7 @@ func osPowerCommand(docker command.Cli, name, short string) *cobra.Command {
 
 // post sends a request whose reply has no content.
 func post(cmd *cobra.Command, docker command.Cli, path string) error {
-	resp, err := apiclient.Request(cmd.Context(), docker.Client(), http.MethodPost, path, http.NoBody)
-	if err != nil {
-		return err
-	}
-	return resp.Body.Close()
+	return apiclient.Call(cmd.Context(), docker.Client(), http.MethodPost, path, nil)
 }
 
 func osResetCommand(docker command.Cli) *cobra.Command {
