@@ -79,10 +79,8 @@ func auditTrimCommand(docker command.Cli) *cobra.Command {
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			var done api.AuditTrimmed
 			err := apiclient.Post(cmd.Context(), docker.Client(), apiclient.Query("/skep/audit/trim", "node", node), req, &done)
-			if errors.Is(err, apiclient.ErrNoRoute) {
-				return errors.New("this node's version of Skep cannot trim its audit log: update it first")
-			} else if err != nil {
-				return err
+			if err != nil {
+				return apiclient.IfNoRoute(err, "this node's version of Skep cannot trim its audit log: update it first")
 			}
 			_, err = fmt.Fprintf(docker.Out(), "Records deleted on %s: %d\n", apiclient.Printable(done.Node), done.Records)
 			return err

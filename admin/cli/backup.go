@@ -125,10 +125,7 @@ func readBackupKey(docker command.Cli, kind backup.Kind, path string) (string, e
 func sendWithKey(ctx context.Context, docker command.Cli, path, key string, body io.Reader) (*http.Response, error) {
 	header := http.Header{backup.KeyHeader: {base64.StdEncoding.EncodeToString([]byte(key))}}
 	resp, err := apiclient.RequestWith(ctx, docker.Client(), http.MethodPost, path, header, body)
-	if errors.Is(err, apiclient.ErrNoRoute) {
-		return nil, errors.New("the server does not support backups: it is not a Skep node, or needs an update")
-	}
-	return resp, err
+	return resp, apiclient.IfNoRoute(err, "the server does not support backups: it is not a Skep node, or needs an update")
 }
 
 // postWithKey is sendWithKey, and returns the whole reply.

@@ -67,7 +67,7 @@ func (o credentialsOptions) invite(ctx context.Context, docker command.Cli) erro
 		return err
 	}
 	nodes, err := prepareNodes(ctx, docker, given, true)
-	if refused, ok := errors.AsType[*apiclient.ServerError](err); ok && refused.Status == http.StatusForbidden {
+	if apiclient.HasStatus(err, http.StatusForbidden) {
 		return fmt.Errorf("only an admin may add users: %w", err) // the server's own error is about reading a node file
 	}
 	if err != nil {

@@ -125,10 +125,7 @@ func (s adminSection) completed(ctx context.Context, c client.APIClient, reply a
 		return s, nil
 	}
 	err := apiclient.Post(ctx, c, api.AuthorityPath, nil, &s.clientCA)
-	if errors.Is(err, apiclient.ErrNoRoute) {
-		return s, errors.New("this manager's version of Skep cannot add users: update it first")
-	}
-	return s, err
+	return s, apiclient.IfNoRoute(err, "this manager's version of Skep cannot add users: update it first")
 }
 
 // patchNodeFiles adds the section to the files of the nodes that do not get it from the swarm, and collects what a context

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
 	"net/url"
@@ -31,10 +30,8 @@ func statusIfLost(ctx context.Context, docker command.Cli, args []string, format
 		err = apiclient.Get(ctx, docker.Client(), "/skep/nodes/"+url.PathEscape(args[0])+"/if-lost", &all[0])
 	}
 	switch {
-	case errors.Is(err, apiclient.ErrNoRoute):
-		return errors.New("this server does not support --if-lost: upgrade Skep there")
 	case err != nil:
-		return err
+		return apiclient.IfNoRoute(err, "this server does not support --if-lost: upgrade Skep there")
 	case format == "json":
 		e := json.NewEncoder(docker.Out())
 		e.SetIndent("", "    ")

@@ -170,10 +170,9 @@ func sendUnlockKey(ctx context.Context, c client.APIClient, swarmID, key string)
 	var reply api.SwarmUnlocked
 	err = apiclient.Post(ctx, c, "/skep/swarm/unlock", swarm.UnlockRequest{UnlockKey: key}, &reply)
 	// Releases up to 1.1.0 do not have that route. They respond with 503 while they are locked, and with 404 afterwards.
-	refusal, isRefused := errors.AsType[*apiclient.ServerError](err)
-	mayBeOlder := errors.Is(err, apiclient.ErrNoRoute) || isRefused && refusal.Status == http.StatusServiceUnavailable
+	mayBeOlder := errors.Is(err, apiclient.ErrNoRoute) || apiclient.HasStatus(err, http.StatusServiceUnavailable)
 	wasLocked := before.Swarm.LocalNodeState == swarm.LocalNodeStateLocked
-	isWrongKey := isRefused && refusal.Status == http.StatusUnauthorized
+	isWrongKey := apiclient.HasStatus(err, http.StatusUnauthorized)
 	switch {
 	case isWrongKey && !wasLocked:
 		return "", errOtherKey

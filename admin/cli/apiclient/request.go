@@ -20,6 +20,15 @@ import (
 // node, or an older one.
 var ErrNoRoute = errors.New("the server does not support this request")
 
+// IfNoRoute replaces [ErrNoRoute] by an error with a message that says what the server lacks. It returns other errors,
+// and nil, as they are.
+func IfNoRoute(err error, message string) error {
+	if errors.Is(err, ErrNoRoute) {
+		return errors.New(message)
+	}
+	return err
+}
+
 // Interceptor is a command line whose client can be replaced.
 type Interceptor interface {
 	Intercept(with client.APIClient) (undo func())
@@ -32,6 +41,12 @@ type ServerError struct {
 }
 
 func (e *ServerError) Error() string { return "Error response from daemon: " + e.Text }
+
+// HasStatus reports whether the server has refused a request with that status.
+func HasStatus(err error, status int) bool {
+	refusal, ok := errors.AsType[*ServerError](err)
+	return ok && refusal.Status == status
+}
 
 // Get requests a path of Skep's own API and decodes the reply.
 func Get(ctx context.Context, c client.APIClient, path string, to any) error {

@@ -35,7 +35,7 @@ func explain(err error) error {
 	if errors.Is(err, ErrNoRoute) {
 		return errors.New("the server or the volume's node cannot copy the files of volumes: it is not a Skep node, or runs an older version")
 	}
-	if refused, ok := errors.AsType[*ServerError](err); ok && refused.Status == http.StatusNotFound {
+	if HasStatus(err, http.StatusNotFound) {
 		return errkind.Errorf(errdefs.ErrNotFound, "%w", err)
 	}
 	return err

@@ -100,8 +100,5 @@ func outcome(docker command.Cli, r api.Renewing, status api.HTTPStatus) (done bo
 // post is [apiclient.Post] for a route that earlier versions lack.
 func post(ctx context.Context, docker command.Cli, path string, sent, to any) error {
 	err := apiclient.Post(ctx, docker.Client(), path, sent, to)
-	if errors.Is(err, apiclient.ErrNoRoute) {
-		return errors.New("the server does not support this command: it is not a Skep node, or runs an older version")
-	}
-	return err
+	return apiclient.IfNoRoute(err, "the server does not support this command: it is not a Skep node, or runs an older version")
 }

@@ -42,9 +42,8 @@ func (s *swarms) survey(ctx context.Context, asked url.Values) ([]answer, error)
 			if s.remote() {
 				query.Set("remote", "1")
 			}
-			if a.err = apiclient.Get(ctx, s.skep, api.MigrateSurveyPath+"?"+query.Encode(), &a.MigrateSurvey); errors.Is(a.err, apiclient.ErrNoRoute) {
-				a.err = errors.New("it runs an older version of Skep: update it")
-			}
+			err := apiclient.Get(ctx, s.skep, api.MigrateSurveyPath+"?"+query.Encode(), &a.MigrateSurvey)
+			a.err = apiclient.IfNoRoute(err, "it runs an older version of Skep: update it")
 			return nil
 		})
 	}

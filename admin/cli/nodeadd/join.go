@@ -44,7 +44,7 @@ func (r *run) create(ctx context.Context, m *machine) error {
 	}
 	err := apiclient.Post(ctx, m.node.Client, "/swarm/init", request, &m.facts.swarm.NodeID)
 	// A node with several addresses refuses to choose.
-	if hasStatus(err, http.StatusBadRequest) && request.AdvertiseAddr == "" && file.Advertise == "" {
+	if apiclient.HasStatus(err, http.StatusBadRequest) && request.AdvertiseAddr == "" && file.Advertise == "" {
 		if !m.facts.given.IsValid() {
 			return fmt.Errorf("%w: choose one with --advertise-addr", err)
 		}
@@ -60,11 +60,6 @@ func (r *run) create(ctx context.Context, m *machine) error {
 	m.facts.swarm.NodeAddr = r.swarm.leaderAddress().String()
 	m.say("created swarm %s", r.swarm.state.id)
 	return r.swarm.record(m)
-}
-
-func hasStatus(err error, status int) bool {
-	refusal, ok := errors.AsType[*apiclient.ServerError](err)
-	return ok && refusal.Status == status
 }
 
 // join makes a machine a ready member in its planned role.
@@ -110,7 +105,7 @@ func (r *run) requestJoin(ctx context.Context, m *machine) error {
 		ListenAddr: defaultListen, AdvertiseAddr: advertised(m.facts, m.plan.role, r.swarm.leaderAddress(), r.options.advertise),
 		RemoteAddrs: managers, JoinToken: token, Availability: m.facts.file.Swarm.Availability,
 	}, nil)
-	if !hasStatus(err, http.StatusServiceUnavailable) {
+	if !apiclient.HasStatus(err, http.StatusServiceUnavailable) {
 		return err
 	}
 	// The node has tried for 20 seconds, and continues. If no manager has responded by now, waiting will not help.

@@ -122,7 +122,7 @@ func (m *machine) awaitBoot(ctx context.Context, stored *connect.Swarm, limit ti
 	err := retry(ctx, limit, func(ctx context.Context) error {
 		err := m.inspect(ctx, stored)
 		switch {
-		case err == nil || ctx.Err() != nil || hasStatus(err, http.StatusServiceUnavailable):
+		case err == nil || ctx.Err() != nil || apiclient.HasStatus(err, http.StatusServiceUnavailable):
 			return err
 		case strings.Contains(err.Error(), "tls: "): // crypto/tls does not export the type of a peer's alert
 			return finalError{fmt.Errorf("%w\nIts node file must have the section that 'skep credentials' prints for this context, on the computer that has ~/.docker/skep/CONTEXT. "+

@@ -4,7 +4,6 @@
 package nodefilecmd
 
 import (
-	"errors"
 	"fmt"
 	"strconv"
 	"strings"
@@ -37,10 +36,7 @@ func Command(docker command.Cli) *cobra.Command {
 
 // explained replaces the error of a node that does not have the routes.
 func explained(err error) error {
-	if errors.Is(err, apiclient.ErrNoRoute) {
-		return errors.New("this node's version of Skep cannot change its node file: update it first")
-	}
-	return err
+	return apiclient.IfNoRoute(err, "this node's version of Skep cannot change its node file: update it first")
 }
 
 func getCommand(docker command.Cli) *cobra.Command {

@@ -30,8 +30,7 @@ const (
 func (c *changing) proposeWhenReachable(ctx context.Context, n node) (api.NodeFilePlan, error) {
 	for end := time.Now().Add(awayTime); ; {
 		plan, err := c.propose(ctx, n, c.change)
-		refused, ok := errors.AsType[*apiclient.ServerError](err)
-		if !c.nodes.all || !ok || refused.Status != http.StatusServiceUnavailable || time.Now().After(end) || pace.Pause(ctx, time.Second) != nil {
+		if !c.nodes.all || !apiclient.HasStatus(err, http.StatusServiceUnavailable) || time.Now().After(end) || pace.Pause(ctx, time.Second) != nil {
 			return plan, err
 		}
 	}

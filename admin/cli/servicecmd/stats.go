@@ -3,7 +3,6 @@ package servicecmd
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -76,10 +75,7 @@ func show(ctx context.Context, docker command.Cli, names []string, asJSON, once 
 		}
 		before = now
 	}
-	if errors.Is(err, apiclient.ErrNoRoute) {
-		return errors.New("this server does not support statistics for services: use 'skep stats --containers'")
-	}
-	return err
+	return apiclient.IfNoRoute(err, "this server does not support statistics for services: use 'skep stats --containers'")
 }
 
 func printRows(out io.Writer, rows []row, asJSON bool) error {

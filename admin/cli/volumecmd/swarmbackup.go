@@ -2,7 +2,6 @@ package volumecmd
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net/url"
 	"slices"
@@ -89,10 +88,7 @@ func (c swarmBackupCommands) post(ctx context.Context, target, verb string, body
 }
 
 func explainSwarmBackup(err error) error {
-	if errors.Is(err, apiclient.ErrNoRoute) {
-		return errors.New("the server does not support backup targets: it is not a Skep node, or needs an update")
-	}
-	return err
+	return apiclient.IfNoRoute(err, "the server does not support backup targets: it is not a Skep node, or needs an update")
 }
 
 // backUp sends a request that asks for a backup, and waits for the attempt.

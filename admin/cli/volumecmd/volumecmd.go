@@ -56,10 +56,7 @@ func (c commands) post(ctx context.Context, name, verb string, req any) (v api.V
 }
 
 func explain(err error) error {
-	if errors.Is(err, apiclient.ErrNoRoute) {
-		return errors.New("the server does not support swarm volumes: it is not a Skep node, or runs an older version")
-	}
-	return err
+	return apiclient.IfNoRoute(err, "the server does not support swarm volumes: it is not a Skep node, or runs an older version")
 }
 
 func (c commands) say(format string, args ...any) {
