@@ -190,7 +190,7 @@ func (o options) shows(r *api.AuditRecord) bool {
 
 func (o options) print(out io.Writer, records []record) error {
 	if o.format == "json" {
-		return printLines(out, records)
+		return apiclient.PrintJSONLines(out, records)
 	}
 	w, heading := tabwriter.NewWriter(out, 0, 8, 2, ' ', 0), "TIME\tUSER\tFROM\tREQUEST\tOBJECT\tRESULT"
 	if o.wide {
@@ -210,10 +210,7 @@ func (o options) print(out io.Writer, records []record) error {
 		if o.wide {
 			cells = append(cells, cmp.Or(o.names[r.Object], "-"), r.Node)
 		}
-		for i, cell := range cells {
-			cells[i] = apiclient.Printable(cell)
-		}
-		_, _ = fmt.Fprintln(w, strings.Join(cells, "\t"))
+		apiclient.PrintRow(w, cells...)
 	}
 	return w.Flush()
 }

@@ -3,7 +3,6 @@ package cli
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -99,7 +98,7 @@ func accessOf(all []api.UserCertificate, revoked api.Revocations, now time.Time)
 
 func printAccess(out io.Writer, list []access, format string) error {
 	if format == "json" {
-		return printLines(out, list)
+		return apiclient.PrintJSONLines(out, list)
 	}
 	w := tabwriter.NewWriter(out, 0, 8, 2, ' ', 0)
 	_, _ = fmt.Fprintln(w, "USER\tROLE\tSTATE\tEXPIRES\tLAST USE")
@@ -111,13 +110,4 @@ func printAccess(out io.Writer, list []access, format string) error {
 		_, _ = fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", apiclient.Printable(a.User), apiclient.Printable(a.Rights()), a.State, a.Expires.Local().Format(time.DateOnly), used)
 	}
 	return w.Flush()
-}
-
-func printLines[T any](out io.Writer, list []T) error {
-	for _, each := range list {
-		if err := json.NewEncoder(out).Encode(each); err != nil {
-			return err
-		}
-	}
-	return nil
 }

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -63,7 +64,7 @@ func printCheck(out io.Writer, c object.NetworkCheck, format string, problems bo
 	if format == "json" {
 		return json.NewEncoder(out).Encode(c)
 	}
-	w := new(strings.Builder)
+	w := tabwriter.NewWriter(out, 0, 8, 2, ' ', 0)
 	if c.Name == object.TunnelCheck {
 		printTunnel(w, c, problems)
 	} else {
@@ -76,11 +77,7 @@ func printCheck(out io.Writer, c object.NetworkCheck, format string, problems bo
 		printEndpoints(w, c, names, problems)
 		printPaths(w, c, "\n", problems)
 	}
-	columns := tabwriter.NewWriter(out, 0, 8, 2, ' ', 0)
-	if _, err := io.WriteString(columns, w.String()); err != nil {
-		return err
-	}
-	return columns.Flush()
+	return w.Flush()
 }
 
 func hostname(n object.NodeCheck) string {
@@ -108,10 +105,7 @@ func printNodes(w io.Writer, c object.NetworkCheck) {
 		if n.Unavailable != "" {
 			count, faults = "?", []string{"unavailable: " + n.Unavailable}
 		}
-		asker := n.Asker
-		if asker == "" {
-			asker = "-"
-		}
+		asker := cmp.Or(n.Asker, "-")
 		if len(faults) == 0 {
 			faults = []string{"none"}
 		}
@@ -139,13 +133,7 @@ func printEndpoints(w io.Writer, c object.NetworkCheck, names map[string]string,
 			}
 			fmt.Fprint(w, head)
 			head = ""
-			cells := []string{
-				hostname(n), e.Name, on, addresses(e.Addresses), string(e.Frames), string(e.Names), string(e.Balancer), echoed(e.Echo), result,
-			}
-			for i := range cells {
-				cells[i] = apiclient.Printable(cells[i])
-			}
-			fmt.Fprintln(w, strings.Join(cells, "\t"))
+			apiclient.PrintRow(w, hostname(n), e.Name, on, addresses(e.Addresses), string(e.Frames), string(e.Names), string(e.Balancer), echoed(e.Echo), result)
 		}
 	}
 }

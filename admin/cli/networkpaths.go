@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"io"
-	"strings"
 	"time"
 
 	"skep/admin/cli/apiclient"
@@ -38,11 +37,7 @@ func printPaths(w io.Writer, c object.NetworkCheck, gap string, problems bool) {
 			}
 			fmt.Fprint(w, head)
 			head = ""
-			cells := []string{hostname(n), p.To, wayOf(p), handshakeOf(p), echoed(p.Echo), fullSizeOf(p), resultOf(hostname(n), p)}
-			for i := range cells {
-				cells[i] = apiclient.Printable(cells[i])
-			}
-			fmt.Fprintln(w, strings.Join(cells, "\t"))
+			apiclient.PrintRow(w, hostname(n), p.To, wayOf(p), handshakeOf(p), echoed(p.Echo), fullSizeOf(p), resultOf(hostname(n), p))
 		}
 	}
 }

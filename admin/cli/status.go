@@ -157,7 +157,7 @@ func health(ctx context.Context, c client.APIClient, state swarm.LocalNodeState)
 }
 
 func (v view) print(out io.Writer) error {
-	w := new(strings.Builder)
+	w := tabwriter.NewWriter(out, 0, 8, 2, ' ', 0)
 	i := v.info
 	fmt.Fprintf(w, "NODE\t%s\n", strings.TrimSpace(i.Name+"  "+i.Swarm.NodeID))
 	fmt.Fprintf(w, "VERSION\t%s, API %s, %s, %s\n", i.ServerVersion, v.api, i.KernelVersion, i.Architecture)
@@ -204,11 +204,7 @@ func (v view) print(out io.Writer) error {
 	for _, p := range found {
 		fmt.Fprintf(w, "  %s\n", p)
 	}
-	columns := tabwriter.NewWriter(out, 0, 8, 2, ' ', 0)
-	if _, err := io.WriteString(columns, w.String()); err != nil {
-		return err
-	}
-	return columns.Flush()
+	return w.Flush()
 }
 
 // swarm returns the state of the swarm in one line.

@@ -63,10 +63,7 @@ func osDisksCommand(docker command.Cli) *cobra.Command {
 func printRows(out io.Writer, rows [][]string) error {
 	w := tabwriter.NewWriter(out, 0, 8, 2, ' ', 0)
 	for _, row := range rows {
-		for i, cell := range row {
-			row[i] = apiclient.Printable(cell)
-		}
-		_, _ = fmt.Fprintln(w, strings.Join(row, "\t"))
+		apiclient.PrintRow(w, row...)
 	}
 	return w.Flush()
 }

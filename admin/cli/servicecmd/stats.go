@@ -2,7 +2,6 @@ package servicecmd
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"io"
 	"slices"
@@ -80,12 +79,7 @@ func show(ctx context.Context, docker command.Cli, names []string, asJSON, once 
 
 func printRows(out io.Writer, rows []row, asJSON bool) error {
 	if asJSON {
-		for _, r := range rows {
-			if err := json.NewEncoder(out).Encode(r); err != nil {
-				return err
-			}
-		}
-		return nil
+		return apiclient.PrintJSONLines(out, rows)
 	}
 	w := tabwriter.NewWriter(out, 0, 8, 3, ' ', 0)
 	_, _ = fmt.Fprintln(w, "SERVICE\tMEASURED\tCPU %\tMEMORY\tNEAREST TO ITS LIMIT\tBUSIEST TASK")

@@ -2,7 +2,6 @@ package volumecmd
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"strconv"
@@ -35,24 +34,13 @@ func (c commands) listAll(ctx context.Context, cmd *cobra.Command) error {
 		_, _ = fmt.Fprintln(c.docker.Err(), apiclient.Printable(fmt.Sprintf("Node %s may have more volume data, but could not be queried: %s.", u.Node, u.Why)))
 	}
 	if format == "json" {
-		return c.printLines(all.Pieces)
+		return apiclient.PrintJSONLines(c.docker.Out(), all.Pieces)
 	}
 	rows := [][]string{{"VOLUME", "NODE", "KIND", "SIZE", "FILES", "LAST WRITE", "ID", "NOTE"}}
 	for _, p := range all.Pieces {
 		rows = append(rows, pieceRow(all.Now, p))
 	}
 	return c.table(rows)
-}
-
-// printLines prints one JSON object per line, as Docker's lists do.
-func (c commands) printLines(pieces []api.Piece) error {
-	out := json.NewEncoder(c.docker.Out())
-	for _, p := range pieces {
-		if err := out.Encode(p); err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 // pieceRow returns the cells of the table for one piece. Unknown values are left empty.
