@@ -97,23 +97,18 @@ func newBackupKey(ctx context.Context, docker command.Cli, keyFile string) (back
 // readBackupKey returns the text in a file, or else asks for it. White space around it does
 // not count.
 func readBackupKey(docker command.Cli, kind backup.Kind, path string) (string, error) {
-	var from io.Reader = docker.In()
-	switch path {
-	case "":
+	if path == "" {
 		if !docker.In().IsTerminal() {
 			return "", fmt.Errorf("cannot ask for the backup's %s without a terminal: use --passphrase-file", kind.Name())
 		}
 		text, err := apiclient.PromptSecret(docker, "Enter the backup's "+kind.Name()+": ")
 		return strings.TrimSpace(text), err
-	case "-":
-	default:
-		f, err := os.Open(path)
-		if err != nil {
-			return "", fmt.Errorf("--passphrase-file: %w", err)
-		}
-		defer f.Close()
-		from = f
 	}
+	from, err := apiclient.OpenInput(docker.In(), path)
+	if err != nil {
+		return "", fmt.Errorf("--passphrase-file: %w", err)
+	}
+	defer from.Close()
 	text, err := io.ReadAll(io.LimitReader(from, maxKeyFile+1))
 	if len(text) > maxKeyFile {
 		return "", fmt.Errorf("--passphrase-file: %s has more than %d bytes; the file must contain only the %s", path, maxKeyFile, kind.Name())

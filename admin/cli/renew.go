@@ -118,10 +118,7 @@ func importOverContexts(cmd *cobra.Command, cli command.Cli) {
 		if name == command.DefaultContextName || connect.Certificate(old) == nil {
 			return run(cmd, args)
 		}
-		if path == "-" {
-			return importOver(cli, name, old, cli.In())
-		}
-		f, err := os.Open(path)
+		f, err := apiclient.OpenInput(cli.In(), path)
 		if err != nil {
 			return err
 		}

@@ -9,7 +9,6 @@ import (
 	"io"
 	"net/http"
 	"net/url"
-	"os"
 	"strconv"
 	"strings"
 	"time"
@@ -86,13 +85,10 @@ nothing outside that node. The real swarm can keep running.`,
 }
 
 func restoreFile(ctx context.Context, docker command.Cli, path, keyFile string, o restoreFlags) error {
-	if path == "-" {
-		if keyFile == "-" {
-			return errors.New("the backup and --passphrase-file cannot both be the standard input")
-		}
-		return restoreBackup(ctx, docker, docker.In(), keyFile, o)
+	if path == "-" && keyFile == "-" {
+		return errors.New("the backup and --passphrase-file cannot both be the standard input")
 	}
-	f, err := os.Open(path)
+	f, err := apiclient.OpenInput(docker.In(), path)
 	if err != nil {
 		return err
 	}
@@ -105,15 +101,11 @@ const maxTargetFile = 32 << 10
 
 // restoreFromTarget lets the node fetch the backup.
 func restoreFromTarget(ctx context.Context, docker command.Cli, path string, o restoreFlags) error {
-	var from io.Reader = docker.In()
-	if path != "-" {
-		f, err := os.Open(path)
-		if err != nil {
-			return fmt.Errorf("--from: %w", err)
-		}
-		defer f.Close()
-		from = f
+	from, err := apiclient.OpenInput(docker.In(), path)
+	if err != nil {
+		return fmt.Errorf("--from: %w", err)
 	}
+	defer from.Close()
 	text, err := io.ReadAll(io.LimitReader(from, maxTargetFile+1))
 	if err != nil {
 		return fmt.Errorf("--from: %w", err)

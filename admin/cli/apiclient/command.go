@@ -63,6 +63,14 @@ func PromptSecret(docker command.Cli, prompt string) (string, error) {
 	}
 }
 
+// OpenInput opens a file that the user has named, or returns stdin for "-". The caller closes the result.
+func OpenInput(stdin io.Reader, path string) (io.ReadCloser, error) {
+	if path == "-" {
+		return io.NopCloser(stdin), nil
+	}
+	return os.Open(path)
+}
+
 // ReadText reads a key's file in any of the encodings in which editors save it.
 func ReadText(path string) (string, error) {
 	if _, err := os.Stat(path); err != nil {

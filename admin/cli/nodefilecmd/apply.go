@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"path/filepath"
 	"strconv"
 
@@ -90,15 +89,11 @@ func readNodeFile(stdin io.Reader, name string) (string, error) {
 }
 
 func readLimited(stdin io.Reader, name string, limit int64) ([]byte, error) {
-	from := stdin
-	if name != "-" {
-		f, err := os.Open(name)
-		if err != nil {
-			return nil, err
-		}
-		defer func() { _ = f.Close() }()
-		from = f
+	from, err := apiclient.OpenInput(stdin, name)
+	if err != nil {
+		return nil, err
 	}
+	defer func() { _ = from.Close() }()
 	content, err := io.ReadAll(io.LimitReader(from, limit+1))
 	if int64(len(content)) > limit {
 		return nil, fmt.Errorf("%s is too large: the limit is %d KiB", name, limit>>10)

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"net/url"
-	"os"
 	"strings"
 
 	dockercli "github.com/docker/cli/cli"
@@ -69,15 +68,11 @@ func PayloadCommand(docker command.Cli, kind string) *cobra.Command {
 }
 
 func (u *update) replace(ctx context.Context, path string) error {
-	var in io.Reader = u.docker.In()
-	if path != "-" {
-		f, err := os.Open(path)
-		if err != nil {
-			return err
-		}
-		defer func() { _ = f.Close() }()
-		in = f
+	in, err := apiclient.OpenInput(u.docker.In(), path)
+	if err != nil {
+		return err
 	}
+	defer func() { _ = in.Close() }()
 	data, err := io.ReadAll(io.LimitReader(in, maxFile))
 	if err != nil {
 		return fmt.Errorf("read %s: %w", path, err)
