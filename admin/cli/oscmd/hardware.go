@@ -17,8 +17,8 @@ import (
 	"skep/admin/cli/apiclient"
 )
 
-// listCommand returns a command that shows the reply of the route of its name.
-func listCommand[T any](docker command.Cli, name, short string, rows func(T) [][]string) *cobra.Command {
+// showCommand returns a command that shows the reply of the route of its name.
+func showCommand[T any](docker command.Cli, name, short string, printTable func(io.Writer, T) error) *cobra.Command {
 	var node, format string
 	cmd := &cobra.Command{
 		Use:   name + " [OPTIONS]",
@@ -35,7 +35,7 @@ func listCommand[T any](docker command.Cli, name, short string, rows func(T) [][
 			if format == "json" {
 				return json.NewEncoder(docker.Out()).Encode(reply)
 			}
-			return printRows(docker.Out(), rows(reply))
+			return printTable(docker.Out(), reply)
 		},
 	}
 	apiclient.NodeFlag(cmd, &node)
@@ -44,7 +44,7 @@ func listCommand[T any](docker command.Cli, name, short string, rows func(T) [][
 }
 
 func osDisksCommand(docker command.Cli) *cobra.Command {
-	cmd := listCommand(docker, "disks", "List a machine's disks and what is on them", diskRows)
+	cmd := showCommand(docker, "disks", "List a machine's disks and what is on them", printDisks)
 	forget := cmd.Flags().String("forget", "", "Stop waiting for the missing disk that was mounted on this directory; tasks then start without its data")
 	list := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -68,7 +68,7 @@ func printRows(out io.Writer, rows [][]string) error {
 	return w.Flush()
 }
 
-func diskRows(disks []api.Disk) [][]string {
+func printDisks(out io.Writer, disks []api.Disk) error {
 	rows := [][]string{{"NAME", "SIZE", "MODEL", "SERIAL", "CONTENT", "LABEL", "USE"}}
 	for _, d := range disks {
 		if d.Parent != "" {
@@ -76,10 +76,10 @@ func diskRows(disks []api.Disk) [][]string {
 		}
 		rows = append(rows, []string{d.Name, units.HumanSizeWithPrecision(float64(d.Size), 3), d.Model, d.Serial, d.Content, d.Label, d.Use})
 	}
-	return rows
+	return printRows(out, rows)
 }
 
-func networkRows(n api.Network) [][]string {
+func printNetwork(out io.Writer, n api.Network) error {
 	rows := [][]string{{"INTERFACE", "MAC", "DRIVER", "STATE", "MTU", "ADDRESSES"}}
 	for _, i := range n.Interfaces {
 		addresses := strings.Trim(fmt.Sprint(i.Addresses), "[]")
@@ -96,5 +96,6 @@ func networkRows(n api.Network) [][]string {
 		}
 		rows = append(rows, []string{r.To.String(), via, r.Interface, fmt.Sprint(r.Metric)})
 	}
-	return append(rows, nil, []string{"DNS", cmp.Or(strings.Join(n.DNS, " "), "none")}, []string{"SEARCH", cmp.Or(strings.Join(n.Search, " "), "none")})
+	rows = append(rows, nil, []string{"DNS", cmp.Or(strings.Join(n.DNS, " "), "none")}, []string{"SEARCH", cmp.Or(strings.Join(n.Search, " "), "none")})
+	return printRows(out, rows)
 }

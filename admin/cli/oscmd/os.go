@@ -33,39 +33,15 @@ func Command(docker command.Cli) *cobra.Command {
 		RunE:  command.ShowHelp(docker.Err()),
 	}
 	cmd.AddCommand(
-		osStatusCommand(docker), osLogsCommand(docker), addForce(osUpdateCommand(docker)), addForce(osRollbackCommand(docker)),
+		showCommand(docker, "status", "Show the OS versions installed on a node, and which one boots next", printOS),
+		osLogsCommand(docker), addForce(osUpdateCommand(docker)), addForce(osRollbackCommand(docker)),
 		addForce(osPowerCommand(docker, "reboot", "Reboot a node; its tasks move to other nodes, except those with a volume, which wait until the node is back")),
 		osPowerCommand(docker, "poweroff", "Power off a node; its tasks move to other nodes, except those with a volume, which wait until the node is back"),
 		osInstallCommand(docker), osResetCommand(docker), osKeyCommand(docker), osSignCommand(docker),
 		osDisksCommand(docker),
-		listCommand(docker, "network", "Show a machine's network interfaces, addresses and routes", networkRows),
+		showCommand(docker, "network", "Show a machine's network interfaces, addresses and routes", printNetwork),
 		osDebugCommand(docker), osReportCommand(docker), osUnlockCommand(docker), osRecoveryKeyCommand(docker),
 	)
-	return cmd
-}
-
-func osStatusCommand(docker command.Cli) *cobra.Command {
-	var node, format string
-	cmd := &cobra.Command{
-		Use:   "status [OPTIONS]",
-		Short: "Show the OS versions installed on a node, and which one boots next",
-		Args:  dockercli.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			if format != "table" && format != "json" {
-				return fmt.Errorf("invalid format %q: expected table or json", format)
-			}
-			var s object.OS
-			if err := apiclient.Get(cmd.Context(), docker.Client(), apiclient.Query("/skep/os/status", "node", node), &s); err != nil {
-				return err
-			}
-			if format == "json" {
-				return json.NewEncoder(docker.Out()).Encode(s)
-			}
-			return printOS(docker.Out(), s)
-		},
-	}
-	apiclient.NodeFlag(cmd, &node)
-	cmd.Flags().StringVar(&format, "format", "table", `Format output ("table" or "json")`)
 	return cmd
 }
 
