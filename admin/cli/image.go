@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"encoding/pem"
 	"errors"
 	"fmt"
 	"io"
@@ -16,6 +15,7 @@ import (
 	"skep/admin/cli/apiclient"
 	"skep/admin/cli/diskimage"
 	"skep/admin/config"
+	"skep/pki"
 	"skep/store/plaintext"
 )
 
@@ -133,7 +133,9 @@ func (o *imageFiles) read(warnings io.Writer) (files []diskimage.File, check fun
 		if err != nil {
 			return nil, nil, fmt.Errorf("--client-ca: %w", err)
 		}
-		files = append(files, diskimage.File{Name: operatorsFile, Data: onlyCertificates(certs)})
+		// A key in the same file is dropped: the machine does not need it, and the partition is not protected.
+		withoutKeys := strings.Join(pki.CertificatesIn(certs), "")
+		files = append(files, diskimage.File{Name: operatorsFile, Data: []byte(withoutKeys)})
 		if text, c, err = withClientCA(text, o.config); err != nil {
 			return nil, nil, err
 		}
@@ -158,16 +160,4 @@ func withClientCA(text []byte, name string) ([]byte, *config.Config, error) {
 		return nil, nil, fmt.Errorf("--client-ca: %s already has an admin section: add 'tls: {client_ca: %s/%s}' to it, and pass the certificate with --file", name, config.FilesDir, operatorsFile)
 	}
 	return text, c, nil
-}
-
-// onlyCertificates drops a key that is in the same file: the machine does not
-// need it, and the partition is not protected.
-func onlyCertificates(text []byte) []byte {
-	var out []byte
-	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
-		if block.Type == "CERTIFICATE" {
-			out = append(out, pem.EncodeToMemory(block)...)
-		}
-	}
-	return out
 }
