@@ -62,11 +62,10 @@ func (q *qcow) entry(at int64) (uint64, error) {
 	return binary.BigEndian.Uint64(b[:]), err
 }
 
-// locate returns where the entry of a disk's cluster is in the file, and where the cluster
+// locate returns where the entry of the disk's cluster n is in the file, and where the cluster
 // is. Each is 0 if there is none.
-func (q *qcow) locate(at int64) (entryAt, clusterAt int64, err error) {
+func (q *qcow) locate(n int64) (entryAt, clusterAt int64, err error) {
 	const perTable = clusterSize / 8
-	n := at / clusterSize
 	if n/perTable >= int64(q.L1Size) {
 		return 0, 0, io.EOF
 	}
@@ -86,41 +85,29 @@ func (q *qcow) locate(at int64) (entryAt, clusterAt int64, err error) {
 }
 
 // ReadAt implements [io.ReaderAt].
-func (q *qcow) ReadAt(p []byte, at int64) (n int, err error) {
-	for n < len(p) {
-		within := (at + int64(n)) % clusterSize
-		part := p[n:min(len(p), n+int(clusterSize-within))]
+func (q *qcow) ReadAt(p []byte, at int64) (int, error) {
+	return inClusters(p, at, func(part []byte, n, within int64) error {
 		clear(part)
-		_, cluster, err := q.locate(at + int64(n))
+		_, cluster, err := q.locate(n)
 		if err == nil && cluster != 0 {
 			_, err = q.file.ReadAt(part, cluster+within)
 		}
-		if err != nil {
-			return n, err
-		}
-		n += len(part)
-	}
-	return n, nil
+		return err
+	})
 }
 
 // WriteAt implements [io.WriterAt].
-func (q *qcow) WriteAt(p []byte, at int64) (n int, err error) {
-	for n < len(p) {
-		within := (at + int64(n)) % clusterSize
-		part := p[n:min(len(p), n+int(clusterSize-within))]
-		entry, cluster, err := q.locate(at + int64(n))
+func (q *qcow) WriteAt(p []byte, at int64) (int, error) {
+	return inClusters(p, at, func(part []byte, n, within int64) error {
+		entry, cluster, err := q.locate(n)
 		if err == nil && cluster == 0 {
 			cluster, err = q.allocate(entry)
 		}
 		if err == nil {
 			_, err = q.file.WriteAt(part, cluster+within)
 		}
-		if err != nil {
-			return n, err
-		}
-		n += len(part)
-	}
-	return n, nil
+		return err
+	})
 }
 
 // allocate appends a cluster of zeros to the file, counts it, and then sets the entry.
