@@ -22,6 +22,8 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
+
+	"skep/store/pace"
 )
 
 // maxSlow limits the delay of /slow.
@@ -69,9 +71,11 @@ func run(ctx context.Context, c Config, keepAlive, grace time.Duration) error {
 	open := newClientConns()
 	web := &http.Server{Handler: h.routes(), ReadHeaderTimeout: 10 * time.Second, ConnState: open.count}
 	split := newSplitter(tcp, open)
+	echoing, stopEchoing := context.WithCancel(context.WithoutCancel(ctx))
+	defer stopEchoing()
 
 	g := new(errgroup.Group)
-	g.Go(func() error { return failed(split.run(), end) })
+	g.Go(func() error { return failed(split.run(echoing), end) })
 	g.Go(func() error { return failed(web.Serve(split), end) })
 	g.Go(func() error { return failed(echoPackets(udp), end) })
 	g.Go(func() error {
@@ -80,7 +84,8 @@ func run(ctx context.Context, c Config, keepAlive, grace time.Duration) error {
 		last, cancel := context.WithTimeout(context.WithoutCancel(ctx), grace)
 		defer cancel()
 		err := web.Shutdown(last) // closes split, and tcp with it
-		split.wait()
+		stopEchoing()
+		split.conns.Wait()
 		return errors.Join(ignoreLate(err), udp.Close())
 	})
 	if err := g.Wait(); err != nil {
@@ -185,12 +190,9 @@ func (s *server) slow(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "want ?ms=N", http.StatusBadRequest)
 		return
 	}
-	timer := time.NewTimer(min(time.Duration(ms)*time.Millisecond, maxSlow))
-	defer timer.Stop()
-	select {
-	case <-timer.C:
+	delay := min(time.Duration(ms)*time.Millisecond, maxSlow)
+	if pace.Pause(r.Context(), delay) == nil {
 		s.page(w, r)
-	case <-r.Context().Done():
 	}
 }
 

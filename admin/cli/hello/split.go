@@ -2,6 +2,7 @@ package hello
 
 import (
 	"bytes"
+	"context"
 	"io"
 	"net"
 	"net/http"
@@ -17,19 +18,15 @@ type splitter struct {
 	web         chan net.Conn
 	ended       chan struct{} // closed when run returns
 	conns       sync.WaitGroup
-
-	mu   sync.Mutex
-	open map[net.Conn]struct{} // connections that are not HTTP, or undecided; nil after the end
 }
 
 func newSplitter(l net.Listener, v *clientConns) *splitter {
-	return &splitter{
-		Listener: l, clientConns: v, web: make(chan net.Conn), ended: make(chan struct{}), open: map[net.Conn]struct{}{},
-	}
+	return &splitter{Listener: l, clientConns: v, web: make(chan net.Conn), ended: make(chan struct{})}
 }
 
-// run accepts connections until the listener is closed.
-func (s *splitter) run() error {
+// run accepts connections until the listener is closed. Those that are not HTTP,
+// or undecided, are closed when ctx ends.
+func (s *splitter) run(ctx context.Context) error {
 	defer close(s.ended)
 	for {
 		c, err := s.Listener.Accept()
@@ -37,7 +34,7 @@ func (s *splitter) run() error {
 			return err
 		}
 		s.clientConns.add(1)
-		s.conns.Go(func() { s.sort(c) })
+		s.conns.Go(func() { s.sort(ctx, c) })
 	}
 }
 
@@ -51,41 +48,8 @@ func (s *splitter) Accept() (net.Conn, error) {
 	}
 }
 
-// wait closes the connections that are not HTTP and waits for their end.
-func (s *splitter) wait() {
-	s.mu.Lock()
-	for c := range s.open {
-		_ = c.Close()
-	}
-	s.open = nil
-	s.mu.Unlock()
-	s.conns.Wait()
-}
-
-// hold registers a connection for wait. It returns false if wait was already
-// called.
-func (s *splitter) hold(c net.Conn) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.open == nil {
-		return false
-	}
-	s.open[c] = struct{}{}
-	return true
-}
-
-func (s *splitter) release(c net.Conn) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	delete(s.open, c)
-}
-
-func (s *splitter) sort(c net.Conn) {
-	if !s.hold(c) {
-		s.clientConns.add(-1)
-		_ = c.Close()
-		return
-	}
+func (s *splitter) sort(ctx context.Context, c net.Conn) {
+	release := context.AfterFunc(ctx, func() { _ = c.Close() })
 	head := make([]byte, 0, 16)
 	for undecided(head) {
 		n, err := c.Read(head[len(head):cap(head)])
@@ -97,11 +61,11 @@ func (s *splitter) sort(c net.Conn) {
 	if !isHTTP(head) {
 		s.clientConns.add(-1)
 		_, _ = io.Copy(c, io.MultiReader(bytes.NewReader(head), c))
-		s.release(c)
+		release()
 		_ = c.Close()
 		return
 	}
-	s.release(c)
+	release()
 	select {
 	case s.web <- replayed{c, io.MultiReader(bytes.NewReader(head), c)}:
 	case <-s.ended:
