@@ -18,10 +18,15 @@ import (
 // accepted that with --leave. what describes the data, and instead says how to keep it.
 func (g *Group) leaves(in Input, service, target, what, instead string) {
 	name := service + ":" + path.Clean(target)
-	if slices.Contains(in.Leave, name) {
-		g.note("service %s has %s", service, what)
+	g.refuseUnless(slices.Contains(in.Leave, name), "service "+service+" has "+what, instead, "--leave "+name)
+}
+
+// refuseUnless refuses the group because of what, or only notes it if the user has accepted it with the option.
+func (g *Group) refuseUnless(accepted bool, what, instead, option string) {
+	if accepted {
+		g.note("%s", what)
 	} else {
-		g.refuse("service %s has %s. %s, or accept that with --leave %s", service, what, instead, name)
+		g.refuse("%s. %s, or accept that with %s", what, instead, option)
 	}
 }
 

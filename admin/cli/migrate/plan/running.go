@@ -83,11 +83,7 @@ func (g *Group) addRunning(in Input, s swarm.Service) {
 // starts handles something that Skep would run although Docker does not. It refuses the group, unless the user has
 // accepted that with --start. what describes the case, and instead says how to avoid it.
 func (g *Group) starts(in Input, service, what, instead string) {
-	if slices.Contains(in.Start, service) {
-		g.note("%s", what)
-	} else {
-		g.refuse("%s. %s, or accept that with --start %s", what, instead, service)
-	}
+	g.refuseUnless(slices.Contains(in.Start, service), what, instead, "--start "+service)
 }
 
 // runsFormerSpec reports whether an update or rollback has not replaced all containers of a service.
@@ -161,11 +157,7 @@ func (g *Group) checkContainers(in Input) {
 // have moved. It refuses the group, unless the user has accepted that with --leave.
 func (g *Group) losesServices(in Input, container, host, network string) {
 	what := fmt.Sprintf("container %s on %s stays in Docker, and can no longer reach the services on network %s", container, host, network)
-	if slices.Contains(in.Leave, container) {
-		g.note("%s", what)
-	} else {
-		g.refuse("%s. Make it a service, stop it, or accept that with --leave %s", what, container)
-	}
+	g.refuseUnless(slices.Contains(in.Leave, container), what, "Make it a service, stop it", "--leave "+container)
 }
 
 // uses reports whether a service of the group is on a network of the swarm.
