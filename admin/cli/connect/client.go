@@ -1,11 +1,13 @@
 package connect
 
 import (
+	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/csv"
 	"fmt"
 	"maps"
+	"net"
 	"net/http"
 	"os"
 	"strings"
@@ -16,6 +18,8 @@ import (
 	"github.com/docker/cli/cli/context/docker"
 	"github.com/docker/cli/cli/version"
 	"github.com/moby/moby/client"
+
+	"skep/admin/cli/sshconn"
 )
 
 // headersVariable replaces the headers of docker's config.json.
@@ -62,10 +66,12 @@ func newNode(at docker.Endpoint, headers map[string]string, adjustTLS func(*tls.
 		return nil, err
 	}
 	if IsSSH(at.Host) {
-		dial, err := sshDialer(at.Host)
+		target, err := sshconn.Parse(at.Host)
 		if err != nil {
 			return nil, err
 		}
+		// All connections share one ssh login.
+		dial := func(ctx context.Context, _, _ string) (net.Conn, error) { return target.Dial(ctx) }
 		options = append(options, client.WithDialContext(dial))
 	}
 	if isTCP(at.Host) && at.TLSData != nil && adjustTLS != nil {

@@ -38,8 +38,7 @@ func Listed(meta store.Metadata, field string) []string {
 // handshake checks the role.
 func (s *Swarm) Managers(host string) []string {
 	return slices.DeleteFunc(config.Union([]string{host}, s.Hosts()...), func(host string) bool {
-		added, ok := s.known().addedAt(host)
-		return ok && !added.Manager && IsSSH(host)
+		return s.known().isFormerManager(host) && IsSSH(host)
 	})
 }
 
