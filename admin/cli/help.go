@@ -59,11 +59,9 @@ func takeGroups(root *cobra.Command) string {
 	return b.String()
 }
 
-// omitFlagsInUsage keeps cobra from appending "[flags]" to the usage lines that already say "[OPTIONS]".
+// omitFlagsInUsage keeps cobra from appending "[flags]" to usage lines. A command with flags says "[OPTIONS]" itself.
 func omitFlagsInUsage(cmd *cobra.Command) {
-	if strings.Contains(cmd.Use, "[OPTIONS]") {
-		cmd.DisableFlagsInUseLine = true
-	}
+	cmd.DisableFlagsInUseLine = true
 	for _, sub := range cmd.Commands() {
 		omitFlagsInUsage(sub)
 	}

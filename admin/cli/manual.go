@@ -30,8 +30,6 @@ func manualCommand(version string) *cobra.Command {
 		Args:        dockercli.ExactArgs(1),
 		Annotations: map[string]string{apiclient.Local: ""},
 		Hidden:      true,
-
-		DisableFlagsInUseLine: true,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			root := cmd.Root()
 			root.DisableAutoGenTag = true

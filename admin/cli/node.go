@@ -109,13 +109,11 @@ func ended(ctx context.Context, err error) error {
 
 func checkCommand(docker command.Cli) *cobra.Command {
 	return &cobra.Command{
-		Use:         "check FILE",
-		Short:       "Check a node file and report all its errors",
-		Args:        dockercli.ExactArgs(1),
-		Annotations: map[string]string{apiclient.Local: ""},
-
-		DisableFlagsInUseLine: true,
-		ValidArgsFunction:     nodeFiles,
+		Use:               "check FILE",
+		Short:             "Check a node file and report all its errors",
+		Args:              dockercli.ExactArgs(1),
+		Annotations:       map[string]string{apiclient.Local: ""},
+		ValidArgsFunction: nodeFiles,
 		RunE: func(_ *cobra.Command, args []string) error {
 			if _, err := config.Load(args[0]); err != nil {
 				return dockercli.StatusError{Cause: err, StatusCode: 2}
@@ -134,8 +132,6 @@ func showCommand(docker command.Cli) *cobra.Command {
 			"The file is " + nodeFile + " by default. The output is itself a node file.",
 		Args:        dockercli.RequiresMaxArgs(1),
 		Annotations: map[string]string{apiclient.Local: ""},
-
-		DisableFlagsInUseLine: true,
 
 		ValidArgsFunction: nodeFiles,
 		RunE: func(_ *cobra.Command, args []string) error {

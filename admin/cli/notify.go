@@ -31,8 +31,6 @@ func notifyCommand(docker command.Cli) *cobra.Command {
 			return nil
 		},
 		RunE: command.ShowHelp(docker.Err()),
-
-		DisableFlagsInUseLine: true,
 	}
 	cmd.AddCommand(addCommand(docker), &cobra.Command{
 		Use: "ls", Aliases: []string{"list"}, Short: "List notifiers", Args: dockercli.NoArgs,

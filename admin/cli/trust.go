@@ -17,8 +17,6 @@ func imageTrustCommand(docker command.Cli) *cobra.Command {
 		Short: "Show which images a node is allowed to run",
 		Args:  dockercli.NoArgs,
 		RunE:  command.ShowHelp(docker.Err()),
-
-		DisableFlagsInUseLine: true,
 	}
 	cmd.AddCommand(trustCheckCommand(docker))
 	return cmd

@@ -30,7 +30,7 @@ const (
 func AddressCommand(docker command.Cli) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "address", Short: "Manage floating IPs, which fail over to a healthy node",
-		Args: dockercli.NoArgs, RunE: command.ShowHelp(docker.Err()), DisableFlagsInUseLine: true,
+		Args: dockercli.NoArgs, RunE: command.ShowHelp(docker.Err()),
 	}
 	cmd.AddCommand(addCommand(docker), &cobra.Command{
 		Use: "ls", Aliases: []string{"list"}, Short: "List floating IPs and the nodes that hold them", Args: dockercli.NoArgs,

@@ -28,8 +28,6 @@ func Command(docker command.Cli) *cobra.Command {
 			return nil
 		},
 		RunE: command.ShowHelp(docker.Err()),
-
-		DisableFlagsInUseLine: true,
 	}
 	cmd.AddCommand(enableCommand(docker), listCommand(docker), logsCommand(docker), renewCommand(docker), dnsCommand(docker), &cobra.Command{
 		Use: "disable", Short: "Stop the proxy on all nodes, and keep its settings and certificates", Args: dockercli.NoArgs,

@@ -25,8 +25,6 @@ func dnsCommand(docker command.Cli) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "dns", Short: "Get certificates through DNS challenges, for wildcards and private networks",
 		Args: dockercli.NoArgs, RunE: command.ShowHelp(docker.Err()),
-
-		DisableFlagsInUseLine: true,
 	}
 	cmd.AddCommand(addDNSCommand(docker), &cobra.Command{
 		Use: "ls", Aliases: []string{"list"}, Short: "List the zones and their providers", Args: dockercli.NoArgs,

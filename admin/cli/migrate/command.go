@@ -55,7 +55,7 @@ type swarms struct {
 // Command returns skep migrate.
 func Command(cli command.Cli) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "migrate", Short: "Migrate a swarm from dockerd to Skep, on the same machines or on new ones", DisableFlagsInUseLine: true,
+		Use: "migrate", Short: "Migrate a swarm from dockerd to Skep, on the same machines or on new ones",
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) > 0 {
 				return fmt.Errorf("unknown command %q: expected plan, prepare, move, back or finish after 'skep migrate'", args[0])

@@ -29,12 +29,9 @@ func SwarmBackupCommand(docker command.Cli) *cobra.Command {
 	c := swarmBackupCommands{docker}
 	group := &cobra.Command{
 		Use: "backup", Short: "Manage the backups of the swarm's state in backup targets",
-		Args: cli.NoArgs, RunE: command.ShowHelp(docker.Err()), DisableFlagsInUseLine: true,
+		Args: cli.NoArgs, RunE: command.ShowHelp(docker.Err()),
 	}
-	for _, sub := range []*cobra.Command{c.enable(), c.disable(), c.now(), c.list()} {
-		sub.DisableFlagsInUseLine = true
-		group.AddCommand(sub)
-	}
+	group.AddCommand(c.enable(), c.disable(), c.now(), c.list())
 	return group
 }
 

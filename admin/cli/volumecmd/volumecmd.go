@@ -29,13 +29,9 @@ func Extend(root *cobra.Command, docker command.Cli) {
 			c.extendUpdate(sub)
 		}
 	}
-	own := []*cobra.Command{c.adopt(), c.move(), c.promote(), c.clone(), c.discard(), c.backup(), c.backups(), c.verify(), c.restore()}
+	parent.AddCommand(c.adopt(), c.move(), c.promote(), c.clone(), c.discard(), c.backup(), c.backups(), c.verify(), c.restore())
 	if cp, _, err := root.Find([]string{"container", "cp"}); err == nil {
-		own = append(own, c.cp(cp))
-	}
-	for _, sub := range own {
-		sub.DisableFlagsInUseLine = true
-		parent.AddCommand(sub)
+		parent.AddCommand(c.cp(cp))
 	}
 }
 
