@@ -28,7 +28,6 @@ func TimelineCommand(docker command.Cli) *cobra.Command {
 			"Nodes keep their events for 14 days. NAME selects the events of one service, stack, container or volume.",
 		Args: dockercli.RequiresMaxArgs(1),
 
-		DisableFlagsInUseLine: true,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			now := time.Now()
 			pairs, err := o.parse(args, now)

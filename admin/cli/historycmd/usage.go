@@ -43,7 +43,6 @@ func UsageCommand(docker command.Cli) *cobra.Command {
 			"For a service or container, 100% is one CPU. For a node it is all CPUs.",
 		Args: dockercli.RequiresMaxArgs(1),
 
-		DisableFlagsInUseLine: true,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			now := time.Now()
 			pairs, err := o.parse(args, now)

@@ -20,10 +20,9 @@ func diffCommand(docker command.Cli) *cobra.Command {
 	var in input
 	var prune bool
 	cmd := &cobra.Command{
-		Use:                   "diff [OPTIONS] STACK",
-		Short:                 "Show what deploying a Compose file would change",
-		Args:                  dockercli.ExactArgs(1),
-		DisableFlagsInUseLine: true,
+		Use:   "diff [OPTIONS] STACK",
+		Short: "Show what deploying a Compose file would change",
+		Args:  dockercli.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if strings.TrimSpace(args[0]) == "" {
 				return fmt.Errorf("invalid stack name: %q", args[0])

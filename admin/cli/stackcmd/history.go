@@ -27,10 +27,9 @@ import (
 func historyCommand(docker command.Cli) *cobra.Command {
 	var format string
 	cmd := &cobra.Command{
-		Use:                   "history [OPTIONS] STACK [RELEASE]",
-		Short:                 "List the releases of a stack, or show one",
-		Args:                  dockercli.RequiresRangeArgs(1, 2),
-		DisableFlagsInUseLine: true,
+		Use:   "history [OPTIONS] STACK [RELEASE]",
+		Short: "List the releases of a stack, or show one",
+		Args:  dockercli.RequiresRangeArgs(1, 2),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			number, err := releaseNumber(args)
 			if err != nil {

@@ -36,7 +36,6 @@ func logsCommand(docker command.Cli) *cobra.Command {
 		Short: "Show the logs of a stack's services, ordered by time",
 		Args:  dockercli.RequiresMinArgs(1),
 
-		DisableFlagsInUseLine: true,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx, c := cmd.Context(), docker.Client()
 			services, err := servicesOf(ctx, c, args[0], args[1:])

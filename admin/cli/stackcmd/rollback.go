@@ -26,8 +26,7 @@ func rollbackCommand(docker command.Cli) *cobra.Command {
 		Short: "Return a stack to an earlier release",
 		Long: "Return all services of a stack to an earlier release, by default to the last good one before the current one.\n" +
 			"Data, scaling, maintenance pages and updated secrets stay as they are, and no job runs again.",
-		Args:                  dockercli.RequiresRangeArgs(1, 2),
-		DisableFlagsInUseLine: true,
+		Args: dockercli.RequiresRangeArgs(1, 2),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			number, err := releaseNumber(args)
 			if err != nil {

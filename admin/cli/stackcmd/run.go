@@ -46,8 +46,7 @@ func runCommand(docker command.Cli) *cobra.Command {
 		Long: "Run one command in a new container with the image, variables, secrets and networks of a service.\n" +
 			"The container gets none of the service's traffic, and is removed when the command exits.\n" +
 			"A service of an inactive profile is read from the Compose file, and built if it has a build section.",
-		Args:                  dockercli.RequiresMinArgs(2),
-		DisableFlagsInUseLine: true,
+		Args: dockercli.RequiresMinArgs(2),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if !remove {
 				return errors.New("--rm=false is not supported: the swarm always removes the container")
