@@ -44,12 +44,6 @@ type Config struct {
 	Stdout, Stderr io.Writer
 }
 
-// interrupted is the cause of a context that a signal cancelled.
-type interrupted struct{ signal syscall.Signal }
-
-// Error is empty, because the user knows the reason.
-func (interrupted) Error() string { return "" }
-
 // Run runs one command, given without the program's name, and returns the exit
 // code of the process.
 func Run(ctx context.Context, c Config, args []string) int {
@@ -171,7 +165,7 @@ func (c Config) docker(ctx context.Context, args []string) error {
 		return err
 	}
 	root.SetArgs(rest)
-	err = root.ExecuteContext(ctx)
+	err = withInterruption(ctx, cmd, root.ExecuteContext(ctx))
 	if err == nil {
 		connection.Finish(ctx, cmd)
 	}

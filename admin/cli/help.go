@@ -60,11 +60,8 @@ func takeGroups(root *cobra.Command) string {
 }
 
 // omitFlagsInUsage keeps cobra from appending "[flags]" to usage lines. A command with flags says "[OPTIONS]" itself.
-func omitFlagsInUsage(cmd *cobra.Command) {
-	cmd.DisableFlagsInUseLine = true
-	for _, sub := range cmd.Commands() {
-		omitFlagsInUsage(sub)
-	}
+func omitFlagsInUsage(root *cobra.Command) {
+	walk(root, func(cmd *cobra.Command) { cmd.DisableFlagsInUseLine = true })
 }
 
 // suggest adds similar commands to the error for an unknown one.

@@ -62,6 +62,7 @@ func newRoot(c Config, docker command.Cli) (*cobra.Command, *flags.ClientOptions
 	root.Annotations["additionalHelp"] = ""
 
 	adopt(root, docker)
+	markDockersOwn(root)
 	extend(root, docker)
 	addOwn(root, c, docker)
 	takeEverydayTimes(root)
@@ -90,6 +91,14 @@ func adopt(root *cobra.Command, docker command.Cli) {
 func find(root *cobra.Command, path string) *cobra.Command {
 	cmd, _, _ := root.Find(strings.Fields(path))
 	return cmd
+}
+
+// walk calls f for a command and all commands below it.
+func walk(cmd *cobra.Command, f func(*cobra.Command)) {
+	f(cmd)
+	for _, sub := range cmd.Commands() {
+		walk(sub, f)
+	}
 }
 
 // extend changes docker's commands.

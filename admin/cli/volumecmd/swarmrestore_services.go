@@ -64,9 +64,7 @@ func awaitServices(ctx context.Context, docker command.Cli) []backup.Outcome {
 		if allRun || givenUp {
 			return outcomes
 		}
-		if pace.Pause(ctx, restorePollInterval) != nil {
-			return outcomes
-		}
+		_ = pace.Pause(ctx, restorePollInterval) // if ctx has ended, the next request fails
 	}
 }
 
