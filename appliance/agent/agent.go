@@ -138,7 +138,8 @@ type Agent struct {
 
 	fileMu sync.Mutex // guards the task file; locked before mu
 
-	mu      sync.Mutex // guards all below
+	mu sync.Mutex // guards all below
+	// items is nil until the task file or a manager has said what the node's tasks are.
 	items   map[item]wire.Item
 	workers map[string]*worker
 	node    object.NodeInfo
@@ -168,7 +169,6 @@ func New(cfg Config) *Agent {
 		cfg:           cfg,
 		instance:      ident.NewID(),
 		leaving:       make(chan chan struct{}),
-		items:         map[item]wire.Item{},
 		workers:       map[string]*worker{},
 		node:          object.NodeInfo{ID: cfg.NodeID},
 		unsent:        map[string]swarm.TaskStatus{},

@@ -401,9 +401,12 @@ func TestAgent_LostFileKeepsContainers(t *testing.T) {
 			t.Fatal(err)
 		}
 		r := &runtime{}
+		_, stop := start(t, file, r)
+		expect(t, r, "") // nothing is removed before a manager has spoken
+		stop()
 		m, stop := start(t, file, r)
 		defer stop()
-		expect(t, r, "") // nothing is removed before a manager has spoken
+		expect(t, r, "") // nor after another restart
 		c := m.welcome()
 		m.send(c, complete(t))
 		m.until(c, swarm.TaskStateRunning)

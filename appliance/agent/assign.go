@@ -46,7 +46,7 @@ func (a *Agent) assign(ctx context.Context, set *wire.Assignments, tasks *errgro
 	a.mu.Lock()
 	had, items := a.items, map[item]wire.Item{}
 	if !set.Complete {
-		items = maps.Clone(had)
+		maps.Copy(items, had)
 	}
 	a.mu.Unlock()
 	for _, i := range set.Items {

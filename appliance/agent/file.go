@@ -81,6 +81,12 @@ func moveAside(file string) string {
 func (a *Agent) save() error {
 	a.fileMu.Lock()
 	defer a.fileMu.Unlock()
+	a.mu.Lock()
+	isKnown := a.items != nil
+	a.mu.Unlock()
+	if !isKnown {
+		return nil // with an empty file, the next process would remove the containers of all tasks
+	}
 	c, err := a.content()
 	if err != nil {
 		return err
