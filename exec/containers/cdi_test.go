@@ -82,3 +82,27 @@ func TestRestartPolicy_WaitsForAFileOfTheHost(t *testing.T) {
 		eventually(t, "it runs again", func() bool { return state(id).Status == container.StateRunning })
 	}
 }
+
+func TestRestartPolicy_KeepsWaitingAcrossARestartOfTheNode(t *testing.T) {
+	w := newWorld(t)
+	e, stop := w.open(t)
+	late := filepath.Join(w.dir, "late")
+	succeed(t, os.Symlink("/dev", late))
+	r := request("deaf")
+	r.HostConfig.Devices = []container.DeviceMapping{{PathOnHost: late + "/null", PathInContainer: "/dev/radio", CgroupPermissions: "rw"}}
+	r.HostConfig.RestartPolicy.Name = container.RestartPolicyUnlessStopped
+	id := create(t, e, r)
+	start(t, e, id)
+	succeed(t, os.Remove(late))
+	if pid := inspect(t, e, id).State.Pid; pid <= 0 || unix.Kill(pid, unix.SIGKILL) != nil {
+		t.Fatalf("process %d does not run", pid)
+	}
+	eventually(t, "it waits", func() bool {
+		s := inspect(t, e, id).State
+		return s.Restarting && strings.Contains(s.Error, "no such file")
+	})
+	stop()
+	succeed(t, os.Symlink("/dev", late))
+	e = w.engine(t)
+	eventually(t, "it runs again", func() bool { return inspect(t, e, id).State.Status == container.StateRunning })
+}

@@ -202,6 +202,10 @@ func (e *Engine) retry(ctx context.Context, c *instance, cause error) {
 		return
 	}
 	cancelRestart := c.restarting()
+	// The failed start was saved as final, so the node's next process would not try again.
+	if err := e.store.SaveState(c.id, new(c.Status())); err != nil {
+		e.cfg.Logger.WarnContext(ctx, "could not record that a container waits for its restart", "container", c.id[:12], "err", err)
+	}
 	_ = e.runner.background(ctx, func(ctx context.Context) { e.restartLater(ctx, c, cancelRestart, retryPause) }) // fails only at shutdown
 }
 
