@@ -13,7 +13,6 @@ import (
 	"skep/exec/containers/netconf"
 	"skep/exec/containers/procs"
 	"skep/exec/containers/record"
-	"skep/exec/images"
 )
 
 // inspector describes and measures containers. It changes none.
@@ -82,14 +81,4 @@ func (in *inspector) summary(ctx context.Context, c *instance, size bool) (conta
 		}
 	}
 	return s, nil
-}
-
-// ImageUsers returns the containers that were created from an image.
-func (in *inspector) ImageUsers(imageID string) (users []images.User) {
-	for _, c := range in.index.all() {
-		if r := c.Record(); r.ImageID == imageID {
-			users = append(users, images.User{Container: c.id, Image: r.Config.Image, Running: c.Status().Running, Ended: r.IsSpentTask(c.Status())})
-		}
-	}
-	return users
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"skep/exec/containers/fileaccess"
+	"skep/exec/images"
 	"skep/exec/room"
 )
 
@@ -99,4 +100,16 @@ func (in *inspector) StoppedContainers(ctx context.Context) map[string]fileacces
 		all[l.of.name()] = l.Usage
 	}
 	return all
+}
+
+// ImageUsers returns the containers that were created from an image.
+func (e *Engine) ImageUsers(imageID string) (users []images.User) {
+	for _, c := range e.index.all() {
+		if r := c.Record(); r.ImageID == imageID {
+			s := c.Status()
+			isSpare := r.IsSpentTask(s) && len(e.mountsWithWAL(&r)) == 0 // as in TaskLayers
+			users = append(users, images.User{Container: c.id, Image: r.Config.Image, Running: s.Running, Ended: isSpare})
+		}
+	}
+	return users
 }

@@ -23,6 +23,9 @@ func TestTaskLayers_AreOnlyThoseOfFinishedTasksWithoutData(t *testing.T) {
 	for _, name := range []string{"late.t", "early.t", "running.t", "mine", "unmerged.t"} {
 		r, extra := request("deaf"), containers.Extra{}
 		r.Labels = map[string]string{"com.docker.swarm.task.id": "t"}
+		if name != "mine" {
+			r.Labels["com.docker.swarm.task.name"] = name
+		}
 		if name == "unmerged.t" {
 			r.HostConfig.Mounts = []mount.Mount{{Type: "volume", Source: "pg", Target: "/app.db", VolumeOptions: &mount.VolumeOptions{Subpath: "app.db"}}}
 			extra.Volumes = []volumes.Grant{{Name: "pg", ID: pg.ID, Epoch: pg.Epoch}}
@@ -38,6 +41,12 @@ func TestTaskLayers_AreOnlyThoseOfFinishedTasksWithoutData(t *testing.T) {
 	for _, name := range []string{"mine", "unmerged.t", "early.t", "late.t"} {
 		succeed(t, e.Kill(ctx, name, ""))
 		wait(t, e, name)
+	}
+	for _, user := range e.ImageUsers(inspect(t, e, "mine").Image) {
+		name := inspect(t, e, user.Container).Name
+		if mayGo := name == "/early.t" || name == "/late.t"; user.Ended != mayGo {
+			t.Errorf("%s may be removed with its image: %t, want %t", name, user.Ended, mayGo)
+		}
 	}
 	offered := func(want ...string) {
 		t.Helper()
