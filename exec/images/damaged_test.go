@@ -2,6 +2,7 @@ package images_test
 
 import (
 	"bytes"
+	"errors"
 	"os"
 	"path/filepath"
 	"runtime"
@@ -117,5 +118,29 @@ func TestPull_FetchesADamagedLayerAgain(t *testing.T) {
 	}
 	if !n.Complete(ref) || !n.Has(t, ref) {
 		t.Error("the image does not work after it was pulled again")
+	}
+}
+
+func TestSweep_KeepsAnImageThatCannotBeReadForAMoment(t *testing.T) {
+	n := open(t)
+	only := saved(t, "only:1", image(t, runtime.GOARCH, layer(t, file{name: "w"})))
+	if err := n.Load(t.Context(), bytes.NewReader(only), nil); err != nil {
+		t.Fatal(err)
+	}
+	rec, _, err := n.Catalog().Find("only:1")
+	if err != nil {
+		t.Fatal(err)
+	}
+	// Reading a directory fails, as reading a file does during an I/O error.
+	manifest, aside := filepath.Join(n.dir, "blobs/sha256", rec.Manifest.Encoded()), filepath.Join(n.dir, "manifest")
+	if err = errors.Join(os.Rename(manifest, aside), os.Mkdir(manifest, 0o700)); err != nil {
+		t.Fatal(err)
+	}
+	_, err = n.Sweep()
+	if err = errors.Join(err, os.Remove(manifest), os.Rename(aside, manifest)); err != nil {
+		t.Fatal(err)
+	}
+	if !n.Complete("only:1") {
+		t.Error("the image has lost its layers")
 	}
 }

@@ -2,6 +2,7 @@ package images
 
 import (
 	"errors"
+	"io/fs"
 
 	"github.com/opencontainers/go-digest"
 
@@ -57,7 +58,8 @@ func (s *Store) detach() (freed int64, files []func() error, err error) {
 
 // live returns the digests of all content of all images. known is false while an image that
 // containers use is damaged: its layers must stay, and its manifest does not say which they
-// are. A damaged image without containers has to be pulled again in any case.
+// are. A damaged image without containers has to be pulled again in any case. known is also false
+// while an image cannot be read, because it may be intact.
 func (s *Store) live(st *catalog.Catalog) (live map[digest.Digest]bool, known bool) {
 	live = map[digest.Digest]bool{}
 	for target, rec := range st.Images {
@@ -68,6 +70,10 @@ func (s *Store) live(st *catalog.Catalog) (live map[digest.Digest]bool, known bo
 		img, err := s.Read(rec)
 		if err != nil && len(s.config.InUse(rec.ID())) > 0 {
 			s.log.Warn("an image in use is damaged; no image data will be removed until it is pulled again", "image", rec.ID(), "err", err)
+			return nil, false
+		}
+		if _, isUnreadable := errors.AsType[*fs.PathError](err); isUnreadable {
+			s.log.Warn("cannot read an image; no image data will be removed until it can be read or is removed", "image", rec.ID(), "err", err)
 			return nil, false
 		}
 		if err != nil {
