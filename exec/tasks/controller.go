@@ -112,7 +112,10 @@ func (c *Controller) Prepare(ctx context.Context) error {
 		Spec:         specOf(c.a),
 	})
 	if errdefs.IsConflict(err) || errdefs.IsAlreadyExists(err) {
-		return nil
+		// The name is taken if an earlier attempt has created the container. Other conflicts, such as a volume's, are failures.
+		if _, inspectErr := c.inspect(ctx); inspectErr == nil {
+			return nil
+		}
 	}
 	return err
 }

@@ -103,8 +103,8 @@ func (x *Executor) Retain(ctx context.Context, ids []string) error {
 		return err
 	}
 	for _, c := range list {
-		id, ours := c.Labels[labelTaskID]
-		if !ours || slices.Contains(ids, id) {
+		id := taskOf(c)
+		if id == "" || slices.Contains(ids, id) {
 			continue
 		}
 		x.Logger.InfoContext(ctx, "removing container of a task that is gone", "task", id, "container", c.ID)
@@ -113,6 +113,16 @@ func (x *Executor) Retain(ctx context.Context, ids []string) error {
 		}
 	}
 	return nil
+}
+
+// taskOf returns the ID of a container's task, or "" if it is a user's own. The label alone does not say so: an image
+// that was committed from a task's container passes it on.
+func taskOf(c container.Summary) string {
+	id := c.Labels[labelTaskID]
+	if slices.ContainsFunc(c.Names, func(name string) bool { return strings.HasSuffix(name, "."+id) }) {
+		return id
+	}
+	return ""
 }
 
 // TaskLogs yields the output of the task's container on this node. With q.Follow it waits until the
@@ -141,7 +151,7 @@ func (x *Executor) containerOf(ctx context.Context, task string) (string, error)
 		return "", err
 	}
 	for _, c := range list {
-		if c.Labels[labelTaskID] == task {
+		if taskOf(c) == task {
 			return c.ID, nil
 		}
 	}
