@@ -8,16 +8,20 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/containerd/errdefs"
 	"golang.org/x/sync/errgroup"
 
 	"skep/appliance/agent"
 	"skep/appliance/membership/managerrole"
 	"skep/appliance/wire/control"
+	"skep/store/errkind"
 )
 
 var (
 	// errLeft ends a cluster session because the node leaves its swarm.
 	errLeft = errors.New("left the swarm")
+	// errCutShort is the result of leaving or of a recovery if the cluster session has ended for another reason first.
+	errCutShort = errkind.Errorf(errdefs.ErrUnavailable, "the node is stopping or reconnecting, and has not carried out the request: try again")
 	// errForced ends a cluster session because the swarm is to be founded anew from what
 	// this node has of it.
 	errForced = errors.New("the swarm is being recovered with --force-new-cluster")
@@ -121,6 +125,7 @@ func (m *Membership) participateOnce(ctx context.Context, pending *call) error {
 		case <-ctx.Done():
 		}
 	}
+	s.left = errCutShort
 	switch {
 	case ctx.Err() != nil:
 		return nil

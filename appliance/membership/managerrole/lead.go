@@ -76,11 +76,14 @@ func (h *Role) recovered(ctx context.Context, id identity.State) error {
 		c.IPsecKeys.Departures++
 		tx.Update(c)
 		for n := range snap.Nodes.All() {
-			if n.Spec.Role != swarm.NodeRoleManager {
+			if n.Spec.Role != swarm.NodeRoleManager && n.ID != h.NodeID {
 				continue
 			}
 			n = n.Clone().(*object.Node)
 			if n.ID == h.NodeID {
+				// The state lists this node as a worker if its demotion is pending, or its log ends before its promotion. As a
+				// worker it would delete its replica, which is now the only one.
+				n.Spec.Role, n.CertRole = swarm.NodeRoleManager, swarm.NodeRoleManager
 				n.RaftID = h.RaftID
 				n.ManagerStatus = &swarm.ManagerStatus{Leader: true, Reachability: swarm.ReachabilityReachable, Addr: h.Advertise}
 				tx.Update(n)
