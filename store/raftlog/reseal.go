@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"syscall"
 
 	"github.com/hashicorp/raft"
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
@@ -200,7 +201,11 @@ func (s *Snapshots) resealOne(ctx context.Context, id string) error {
 		if ctx.Err() != nil {
 			return errors.Join(ctx.Err(), os.Remove(part))
 		}
-		return s.health.fail(fmt.Errorf("copy snapshot: %w", err))
+		err = fmt.Errorf("copy snapshot: %w", err)
+		if errors.Is(err, syscall.ENOSPC) { // the snapshot itself is intact, so only this attempt fails
+			return errors.Join(err, os.Remove(part))
+		}
+		return s.health.fail(err)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"syscall"
 	"testing"
 	"time"
 
@@ -181,5 +182,28 @@ func TestReseal_SurvivesKills(t *testing.T) {
 	left, err := filepath.Glob(filepath.Join(cfg.Dir, "snapshots", "*.part"))
 	if err != nil || len(left) != 0 {
 		t.Errorf("left over: %v, %v", left, err)
+	}
+}
+
+func TestReseal_WithoutRoomForASnapshotCanBeRepeated(t *testing.T) {
+	cfg := config(t, t.TempDir())
+	cfg.Keyring, _ = seal.NewKeyring(oldKey())
+	l, _, _ := withOldKey(t, cfg)
+	shut(t, l)
+	cfg.Keyring, _ = seal.NewKeyring(newKey(), oldKey())
+	l, s := open(t, cfg)
+	defer shut(t, l)
+	snapshots, _ := filepath.Glob(filepath.Join(cfg.Dir, "snapshots", "*.snap"))
+	if len(snapshots) == 0 {
+		t.Fatal("there is no snapshot")
+	}
+	if err := os.Symlink("/dev/full", snapshots[0]+".part"); err != nil {
+		t.Fatal(err)
+	}
+	if err := raftlog.Reseal(t.Context(), l, s); !errors.Is(err, syscall.ENOSPC) {
+		t.Errorf("on a full disk: %v", err)
+	}
+	if err := raftlog.Reseal(t.Context(), l, s); err != nil {
+		t.Errorf("with room: %v", err)
 	}
 }
