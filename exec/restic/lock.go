@@ -134,7 +134,13 @@ func (l *lock) checkOthers(ctx context.Context) error {
 			continue
 		}
 		var other repofile.Lock
-		if err = l.repo.loadDocument(ctx, f, &other); err != nil {
+		if err = l.repo.loadDocument(ctx, f, &other); errors.Is(err, ErrDamaged) {
+			err = l.repo.loadDocument(ctx, f, &other) // The first transfer may have been at fault.
+		}
+		if errors.Is(err, ErrDamaged) {
+			continue // It would never expire. The holder of a lock that is in use replaces it within minutes.
+		}
+		if err != nil {
 			return err
 		}
 		if stale(other, l.document) {

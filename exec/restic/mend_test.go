@@ -4,7 +4,9 @@ import (
 	"bytes"
 	"errors"
 	"os"
+	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -151,4 +153,41 @@ func TestCompare_FindsEachDifference(t *testing.T) {
 		must(t, f.Compare(t.Context(), s.ID, restored), change(restored))
 		wantError(t, f.Compare(t.Context(), s.ID, restored), want)
 	}
+}
+
+func TestForget_KeepsAPackThatWasPutBackForADamagedSnapshot(t *testing.T) {
+	f, ctx := inFolder(t), t.Context()
+	old := f.backup(t, dirWith(t, noise(1, 300_000)))
+	var largest string
+	var data []byte
+	for _, pack := range f.files(t, "data/*/*") {
+		if content, _ := os.ReadFile(pack); len(content) > len(data) {
+			largest, data = pack, content
+		}
+	}
+	must(t, os.Remove(largest))
+	if _, err := f.Restore(ctx, old.ID, t.TempDir(), nil); !errors.Is(err, ErrDamaged) {
+		t.Fatalf("restore: %v", err)
+	}
+	dir := dirWith(t, noise(2, 300_000))
+	f.backup(t, dir) // removes the pack from the index, and marks old as damaged
+	must(t, os.WriteFile(largest, data, 0o600))
+	newest := f.backup(t, dir)
+	must(t, f.Forget(ctx, backupspec.Keep{Last: 1}, nil, newest.ID, old.ID))
+	if _, err := os.Stat(largest); err != nil {
+		t.Errorf("the pack that the kept snapshot needs is gone: %v", err)
+	}
+	must(t, f.Forget(ctx, backupspec.Keep{Last: 1}, nil, newest.ID))
+	if _, err := os.Stat(largest); err == nil {
+		t.Error("the pack has outlasted its snapshot")
+	}
+}
+
+func TestBackup_IgnoresACorruptLock(t *testing.T) {
+	f, dir := inFolder(t), dirWith(t, []byte("x"))
+	f.backup(t, dir)
+	lock := filepath.Join(filepath.Dir(f.files(t, "config")[0]), "locks", strings.Repeat("a", 64))
+	must(t, os.WriteFile(lock, make([]byte, 200), 0o600)) // as after a power cut of the server
+	newest := f.backup(t, dir)
+	must(t, f.Forget(t.Context(), backupspec.Keep{Last: 1}, nil, newest.ID))
 }

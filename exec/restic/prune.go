@@ -3,6 +3,7 @@ package restic
 import (
 	"context"
 	"errors"
+	"maps"
 	"slices"
 	"strings"
 
@@ -78,7 +79,25 @@ func (x *index) usedBy(ctx context.Context, kept []snapshotFile) (map[repofile.I
 			}
 		}
 	}
+	// A damaged snapshot may need a pack that a user has put back, and that no index file lists until the next repair.
+	if slices.ContainsFunc(kept, func(s snapshotFile) bool { return s.Damaged }) {
+		maps.Copy(m.used, x.strays())
+	}
 	return m.used, nil
+}
+
+// strays returns the packs that no index file lists.
+func (x *index) strays() map[repofile.ID]bool {
+	strays := map[repofile.ID]bool{}
+	for _, pack := range x.packs {
+		strays[pack.id] = true
+	}
+	for _, f := range x.files {
+		for _, id := range f.packs {
+			delete(strays, id)
+		}
+	}
+	return strays
 }
 
 // marker finds the packs that trees use.
