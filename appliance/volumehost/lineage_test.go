@@ -142,3 +142,13 @@ func TestMirror_CountsInTheDiskUsageUntilItIsDropped(t *testing.T) {
 		t.Errorf("got %+v, %v", list, err)
 	}
 }
+
+func TestClose_KeepsTheTimeOfTheLastSnapshot(t *testing.T) {
+	c, a, _ := pair(t)
+	must(t, copyTo(t, c, volumerpc.Instant))
+	before := a.Held()[0].Sent
+	must(t, c.Close(t.Context(), "a", at(1)))
+	if after := a.Held()[0].Sent; after != before || after == 0 {
+		t.Errorf("Sent was %d, and is %d", before, after)
+	}
+}

@@ -32,6 +32,7 @@ func (s *Store) Close(ref Ref) error {
 		n := s.metadataOf(h)
 		closed := n.as(ref, Closed, 0, s.branches.next(h))
 		closed.Swarm.LeftEmpty = h.LeftEmpty // the move may fail, and open it again
+		closed.Swarm.Sent = h.Sent
 		return s.recast(n, closed)
 	})
 }
