@@ -383,3 +383,22 @@ func TestPast_IsJoinedToTheNextCopyAndItsStatesOutlastEachMove(t *testing.T) {
 		t.Errorf("these states are lost: %v", texts)
 	}
 }
+
+func TestDrop_KeepsAPinnedStateDespiteAReadError(t *testing.T) {
+	c, a, b := pair(t)
+	var states []rules.Piece
+	for _, text := range []string{"first", "second", "third"} {
+		a.put(t, text)
+		must(t, copyTo(t, c, volumerpc.Instant))
+		states = piecesOnB(t, c, rules.Earlier)
+	}
+	held, _ := b.Slot("id1", volumes.Copy)
+	dir := treesync.StateDir(held.Data)
+	pin := fmt.Sprintf(`{"At":%d,"Pinned":%d}`, states[1].Taken, states[0].Taken) // as if there had been no room to rescue it
+	must(t, os.WriteFile(filepath.Join(dir, "loss"), []byte(pin), 0o600))
+	must(t, os.MkdirAll(filepath.Join(dir, "earlier", "0000000000000099", "index"), 0o700)) // another state cannot be read
+	must(t, c.Drop(t.Context(), "b", at(1), volumerpc.Copy))
+	if len(b.Diverged()) == 0 {
+		t.Error("the state before the loss is gone")
+	}
+}

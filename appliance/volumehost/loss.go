@@ -75,7 +75,10 @@ func pinnedState(held volumes.Held) (earlier, bool) {
 	if l.Pinned == 0 {
 		return earlier{}, false
 	}
-	states := statesOf(held)
+	return l.pinnedAmong(held, statesOf(held))
+}
+
+func (l loss) pinnedAmong(held volumes.Held, states []earlier) (earlier, bool) {
 	i := slices.IndexFunc(states, func(e earlier) bool { return e.Taken == l.Pinned })
 	committed := held.Taken >= l.At
 	if i < 0 || !committed {
@@ -101,7 +104,11 @@ func (h *history) rescue(ctx context.Context, id string) error {
 	if l.Pinned == 0 {
 		return nil
 	}
-	if e, pinned := pinnedState(held); pinned {
+	chain, err := treesync.ReplicaDir(held.Data).ReadEarlier()
+	if err != nil {
+		return err // the pinned state may be intact, so the pin stays
+	}
+	if e, pinned := l.pinnedAmong(held, decodeStates(held, chain)); pinned {
 		if err := h.setStateAside(ctx, e, true); err != nil {
 			return err
 		}

@@ -54,8 +54,14 @@ func (d ReplicaDir) KeepsEarlier() bool {
 // Earlier returns the earlier states of a copy, the oldest first. It does not wait for a merge, and may
 // miss some during one.
 func (d ReplicaDir) Earlier() []Earlier {
-	chain, _, _ := d.chain() // states that cannot be read cannot be restored either
+	chain, _ := d.ReadEarlier() // states that cannot be read cannot be restored either
 	return chain
+}
+
+// ReadEarlier is [ReplicaDir.Earlier] for a caller that must not take a read error for a copy without states.
+func (d ReplicaDir) ReadEarlier() ([]Earlier, error) {
+	chain, _, err := d.chain()
+	return chain, err
 }
 
 // chain returns the states that lead back from the copy, the oldest first, and the directories of the others.
