@@ -113,6 +113,9 @@ func (s *System) promote(ctx context.Context) error {
 	running := s.cfg.Booted.Slot
 	if running != "" {
 		err := s.with(ctx, func(v Volume, st Slots) error {
+			if s.rolledBack {
+				return errors.New("it has been rolled back, and the machine is about to reboot")
+			}
 			s.record(v)
 			if st.Slot == running {
 				return nil // a staged update stays staged

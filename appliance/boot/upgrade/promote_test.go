@@ -90,3 +90,28 @@ func TestRun_CountsTheCardsAgainAfterAPromotionThatWasNotSaved(t *testing.T) {
 		t.Errorf("the good slot is %s, which has lost a card", got)
 	}
 }
+
+func TestRollback_DuringATrialIsNotUndoneWhileTheNodeDrains(t *testing.T) {
+	m := newMachine(t)
+	if err := m.update(m.runs(a, false), m.bundle("v2")); err != nil {
+		t.Fatal(err)
+	}
+	m.start()
+	synctest.Test(t, func(t *testing.T) {
+		s := m.runs(b, true)
+		// The user rolls back after 30 s, and the drain before the reboot takes 40 s.
+		ctx, cancel := context.WithTimeout(t.Context(), 70*time.Second)
+		defer cancel()
+		time.AfterFunc(30*time.Second, func() {
+			if to, err := s.Rollback(ctx, nil); err != nil || to.Slot != string(a) {
+				t.Errorf("rolls back to %v, %v", to, err)
+			}
+		})
+		if err := s.Run(ctx, func() error { return nil }); err != nil {
+			t.Error(err)
+		}
+	})
+	if slot, version := m.start(); slot != a {
+		t.Errorf("the machine starts %s from slot %s, want v1 from A; the state is %v", version, slot, m.state())
+	}
+}

@@ -66,6 +66,8 @@ type System struct {
 	mu   sync.Mutex // locked while the volume is mounted
 	// strayed is set if GRUB has started this system only because its state was damaged. mu guards it.
 	strayed bool
+	// rolledBack is set once a user has ended the trial of this system. mu guards it.
+	rolledBack bool
 }
 
 // New returns the system that runs.
@@ -278,7 +280,9 @@ func (s *System) Rollback(ctx context.Context, vet Vet) (object.OSSystem, error)
 			}
 			if st.Slot == other {
 				// The running system is on trial, so ending the trial starts the other, proven one.
-				return v.SetState(st.Unstage())
+				err = v.SetState(st.Unstage())
+				s.rolledBack = err == nil
+				return err
 			}
 			s.noteNetwork()
 			return v.SetState(st.Stage(running, other))
