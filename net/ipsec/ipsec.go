@@ -83,7 +83,9 @@ type ESP struct {
 	mu   sync.Mutex
 	h    *netlink.Handle // guarded by mu, as all below
 	want plan
-	boot string
+	// isSet says that want is from a State. Until then the kernel has what an earlier process has configured.
+	isSet bool
+	boot  string
 	// outbound has the keys for sending that the kernel has had since the boot began.
 	// The value is false if the kernel has lost the key. A lost key is not used again.
 	outbound map[stateKey]bool
@@ -129,6 +131,7 @@ func (e *ESP) Set(ctx context.Context, s State) error {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.want = p
+	e.isSet = true
 	_, err = e.converge(ctx)
 	if err != nil {
 		return fmt.Errorf("encrypt: %w", err)
@@ -150,6 +153,9 @@ func (e *ESP) Guards() bool {
 func (e *ESP) Check(ctx context.Context) (repaired int, err error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
+	if !e.isSet {
+		return 0, nil // the empty plan would remove the encryption of networks that are in use
+	}
 	if repaired, err = e.converge(ctx); err != nil {
 		return repaired, fmt.Errorf("check encryption: %w", err)
 	}

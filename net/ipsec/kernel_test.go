@@ -4,6 +4,7 @@ package ipsec_test
 
 import (
 	"bytes"
+	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -66,7 +67,7 @@ func newNode(t *testing.T, addr netip.Addr, within func(func() error)) *node {
 		return err
 	})
 	t.Cleanup(func() {
-		if err := n.ipsec.Destroy(t.Context()); err != nil && t.Context().Err() == nil {
+		if err := n.ipsec.Destroy(context.WithoutCancel(t.Context())); err != nil { // or the next test inherits the keys
 			t.Error(err)
 		}
 		n.ipsec.Close()
@@ -416,5 +417,25 @@ func TestKernel_ABootOutlivesTheProcess(t *testing.T) {
 	}
 	if boots[0] == "" || boots[0] != boots[1] {
 		t.Errorf("boots %q, want one", boots)
+	}
+}
+
+// A process that has heard no manager yet has no State, and must leave the kernel alone.
+func TestKernel_CheckBeforeSetKeepsTheEncryption(t *testing.T) {
+	a, b, cable := pair(t)
+	both(a, b, 0x201, 0x102)
+	a.passes(b, "before")
+	next, err := ipsec.Open(ipsec.Config{Scope: "00abcd", Logger: slog.New(slog.DiscardHandler)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer next.Close()
+	if n, err := next.Check(t.Context()); n != 0 || err != nil {
+		t.Errorf("repaired %d things (%v), want none", n, err)
+	}
+	wire := sniff(t, cable)
+	a.passes(b, "top secret")
+	if _, plain := wire.seen("top secret"); plain > 0 {
+		t.Error("the packet was sent in the clear")
 	}
 }
