@@ -151,6 +151,12 @@ func (c *Conn) MTU() (int, error) {
 		if p, ok := prefix(r.Dst); r.Dst != nil && (!ok || p.Bits() > 0) {
 			continue
 		}
+		if len(r.MultiPath) > 0 {
+			r.LinkIndex = r.MultiPath[0].LinkIndex
+		}
+		if r.LinkIndex == 0 {
+			continue // such as "unreachable default"
+		}
 		l, err := c.h.LinkByIndex(r.LinkIndex)
 		if err != nil {
 			return 0, fmt.Errorf("find the default route's link: %w", err)
