@@ -32,8 +32,8 @@ func TestSwarm_IsRecoveredByAManagerWhoseDemotionIsPending(t *testing.T) {
 
 // onUse is a context that calls a function when it is first waited for.
 type onUse struct {
-	context.Context //nolint:containedctx // it is one
-	call            func()
+	context.Context
+	call func()
 }
 
 func (c onUse) Done() <-chan struct{} {
