@@ -97,7 +97,7 @@ func standbyAside(t *testing.T) (c *volumerpc.Client, b *machine, aside string, 
 
 func TestEarlierStates_RefuseAWriterWhileOneIsBeforeALoss(t *testing.T) {
 	c, b, aside, states := standbyAside(t)
-	pin := fmt.Sprintf(`{"At":%d,"Pinned":%d}`, states[1].Taken, states[0].Taken) // as if there had been no room to rescue it
+	pin := fmt.Sprintf(`{"At":%d,"Pinned":%d}`, states[1].Taken, states[0].Taken) // as if the disk had been too full to copy it to a local volume
 	must(t, os.WriteFile(filepath.Join(treesync.StateDir(b.Path(aside)), "loss"), []byte(pin), 0o600))
 	writer := &volumes.Visit{Container: "plain", Runs: true, Writes: map[string]bool{aside: true}}
 	if err := b.Enter(t.Context(), writer); err == nil || !strings.Contains(err.Error(), ":ro") {
@@ -394,7 +394,7 @@ func TestDrop_KeepsAPinnedStateDespiteAReadError(t *testing.T) {
 	}
 	held, _ := b.Slot("id1", volumes.Copy)
 	dir := treesync.StateDir(held.Data)
-	pin := fmt.Sprintf(`{"At":%d,"Pinned":%d}`, states[1].Taken, states[0].Taken) // as if there had been no room to rescue it
+	pin := fmt.Sprintf(`{"At":%d,"Pinned":%d}`, states[1].Taken, states[0].Taken) // as if the disk had been too full to copy it to a local volume
 	must(t, os.WriteFile(filepath.Join(dir, "loss"), []byte(pin), 0o600))
 	must(t, os.MkdirAll(filepath.Join(dir, "earlier", "0000000000000099", "index"), 0o700)) // another state cannot be read
 	must(t, c.Drop(t.Context(), "b", at(1), volumerpc.Copy))
