@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"net/netip"
 	"os"
 	"slices"
@@ -102,10 +103,9 @@ func (e *ESP) rememberSent(have plan) {
 			sending[stateKey{p.dst.Addr(), p.spi}] = true
 		}
 	}
-	for k := range e.outbound {
-		if !sending[k] {
-			delete(e.outbound, k)
-		}
+	for k := range sending {
+		// A key is forgotten only when another replaces it: until then, it may be wanted again.
+		maps.DeleteFunc(e.outbound, func(former stateKey, _ bool) bool { return former.dst == k.dst && former != k })
 	}
 	for _, s := range have.states {
 		if sending[s.key()] {

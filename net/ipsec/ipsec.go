@@ -17,6 +17,7 @@
 package ipsec
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -86,7 +87,9 @@ type ESP struct {
 	// isSet says that want is from a State. Until then the kernel has what an earlier process has configured.
 	isSet bool
 	boot  string
-	// outbound has the keys for sending that the kernel has had since the boot began.
+	// local is the node's address in the last State that had one.
+	local netip.Addr
+	// outbound has the last key for sending to each peer that the kernel has had since the boot began.
 	// The value is false if the kernel has lost the key. A lost key is not used again.
 	outbound map[stateKey]bool
 }
@@ -122,7 +125,8 @@ func (e *ESP) Close() {
 
 // Set makes the kernel follow s. It does not touch what is right already, so that
 // sequence numbers continue. It blocks first and unblocks last, and adds keys for
-// receiving before those for sending are used.
+// receiving before those for sending are used. The last key for sending to a former
+// peer stays in the kernel, unused: see [plan.withIdle].
 func (e *ESP) Set(ctx context.Context, s State) error {
 	p, err := s.plan(e.reqid)
 	if err != nil {
@@ -132,6 +136,7 @@ func (e *ESP) Set(ctx context.Context, s State) error {
 	defer e.mu.Unlock()
 	e.want = p
 	e.isSet = true
+	e.local = cmp.Or(s.Local.Unmap(), e.local)
 	_, err = e.converge(ctx)
 	if err != nil {
 		return fmt.Errorf("encrypt: %w", err)
@@ -163,7 +168,12 @@ func (e *ESP) Check(ctx context.Context) (repaired int, err error) {
 }
 
 // Destroy removes all policies and states of this node.
-func (e *ESP) Destroy(ctx context.Context) error { return e.Set(ctx, State{}) }
+func (e *ESP) Destroy(ctx context.Context) error {
+	e.mu.Lock()
+	e.local = netip.Addr{} // so no idle key is recognized and kept
+	e.mu.Unlock()
+	return e.Set(ctx, State{})
+}
 
 // converge changes the kernel's policies and states to the wanted ones.
 func (e *ESP) converge(ctx context.Context) (changes int, err error) {
@@ -173,7 +183,7 @@ func (e *ESP) converge(ctx context.Context) (changes int, err error) {
 	}
 	want, lost := e.withoutLost(have)
 	errs := []error{e.handleLost(lost)}
-	for _, step := range diff(have, want) {
+	for _, step := range diff(have, want.withIdle(have, e.local)) {
 		if ctx.Err() != nil {
 			return changes, context.Cause(ctx)
 		}

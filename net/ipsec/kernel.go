@@ -80,6 +80,9 @@ func (e *ESP) read() (plan, error) {
 	for i := range states {
 		if s := &states[i]; s.Reqid == e.reqid && s.Proto == netlink.XFRM_PROTO_ESP {
 			p.states = append(p.states, readState(s))
+			if s.Statistics.Packets < maxResumable {
+				p.resumable = append(p.resumable, readState(s))
+			}
 		}
 	}
 	slices.SortFunc(p.policies, policy.compare)

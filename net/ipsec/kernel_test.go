@@ -358,6 +358,72 @@ func TestKernel_ALostKeyIsNotUsedAgain(t *testing.T) {
 	b.passes(a, "and back")
 }
 
+// A node that stops sending to a peer gets the same key when it starts again. A peer that has missed the pause
+// still knows which sequence numbers it has seen.
+func TestKernel_AKeyContinuesAfterAPause(t *testing.T) {
+	for name, during := range map[string]ipsec.State{"no peer": {Port: port}, "no network": {}} {
+		t.Run(name, func(t *testing.T) {
+			a, b, _ := pair(t)
+			both(a, b, 0x201, 0x102)
+			a.passes(b, "before")
+			if err := a.ipsec.Set(t.Context(), during); err != nil {
+				t.Fatal(err)
+			}
+			a.fails(b, "during the pause")
+			if n, err := a.ipsec.Check(t.Context()); n != 0 || err != nil {
+				t.Errorf("repaired %d things (%v), want none", n, err)
+			}
+			both(a, b, 0x201, 0x102)
+			a.passes(b, "to a peer that has missed the pause")
+			b.passes(a, "and back")
+
+			if err := errors.Join(a.ipsec.Set(t.Context(), during), b.ipsec.Destroy(t.Context())); err != nil {
+				t.Fatal(err)
+			}
+			both(a, b, 0x201, 0x103)
+			a.passes(b, "to a peer that has removed the key")
+			if a.lost != 0 {
+				t.Error("the node has asked for new keys")
+			}
+		})
+	}
+}
+
+func TestKernel_AKeyThatIsLostDuringAPauseIsNotUsedAgain(t *testing.T) {
+	a, b, _ := pair(t)
+	both(a, b, 0x201, 0x102)
+	a.passes(b, "before")
+	if err := errors.Join(a.ipsec.Set(t.Context(), ipsec.State{}), netlink.XfrmStateFlush(netlink.XFRM_PROTO_ESP)); err != nil {
+		t.Fatal(err)
+	}
+	both(a, b, 0x201, 0x102)
+	if a.lost != 1 {
+		t.Errorf("the node has asked for new keys %d times, want once", a.lost)
+	}
+}
+
+func TestKernel_OnlyTheNewestKeyStaysAndDestroyRemovesIt(t *testing.T) {
+	a, b, _ := pair(t)
+	expect := func(when string, want int) {
+		t.Helper()
+		if states, err := netlink.XfrmStateList(netlink.FAMILY_ALL); err != nil || len(states) != want {
+			t.Errorf("%s the kernel has %d keys (%v), want %d", when, len(states), err, want)
+		}
+	}
+	for _, spi := range []uint32{0x201, 0x202} {
+		both(a, b, spi, 0x102)
+		expect("while they are in use", 2)
+		if err := a.ipsec.Set(t.Context(), ipsec.State{}); err != nil {
+			t.Fatal(err)
+		}
+		expect("during a pause", 1)
+	}
+	if err := a.ipsec.Destroy(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	expect("at the end", 0)
+}
+
 // TestKernel_SequenceNumbersContinue: after 2^32 packets an SA without extended sequence
 // numbers ends.
 func TestKernel_SequenceNumbersContinue(t *testing.T) {

@@ -30,7 +30,13 @@ const materialSize = 16 + 4
 type plan struct {
 	policies []policy
 	states   []state
+	// resumable are the states of the kernel with fewer than maxResumable packets.
+	resumable []state
 }
+
+// maxResumable is half of the sequence numbers that a new state for receiving accepts. The upper 32 bits are not
+// sent, and it takes them for 0 (RFC 4303, appendix A2).
+const maxResumable = 1 << 31
 
 // policy is a rule for packets to the port in one direction. All fields but spi and
 // block identify it.
@@ -116,6 +122,21 @@ func (p *plan) add(s State, peer Peer, reqid int) error {
 		p.states = append(p.states, state{src: src, dst: dst, spi: k.SPI, reqid: reqid, material: string(k.Material)})
 	}
 	return nil
+}
+
+// withIdle adds the kernel's keys for sending to peers that p has none for. No policy uses them, but they keep their
+// sequence numbers. The node gets the same key if it needs the peer again before the next rotation. If that began
+// at 0, a peer that has missed the pause would drop the packets as replays.
+func (p plan) withIdle(have plan, local netip.Addr) plan {
+	all := slices.Clone(p.states)
+	for _, s := range have.resumable {
+		isWanted := slices.ContainsFunc(p.states, func(w state) bool { return w.dst == s.dst })
+		if s.src == local && !isWanted {
+			all = append(all, s)
+		}
+	}
+	slices.SortFunc(all, state.compare)
+	return plan{policies: p.policies, states: all}
 }
 
 // step is one change of the kernel.
