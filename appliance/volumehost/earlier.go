@@ -100,7 +100,7 @@ func (h *history) appendEarlierStates(listed []rules.Piece) []rules.Piece {
 		listed = append(listed, rules.Piece{
 			Key: e.key(), Role: rules.Earlier, ID: e.of.ID, Name: e.of.Name, Epoch: e.Epoch, Lineage: e.Lineage, Whole: true, Taken: e.Taken,
 			Empty: e.Contents.Files == 0, Size: e.Contents.Size, Files: e.Contents.Files, Written: e.Contents.Written,
-			BeforeLoss: e.Taken == readLoss(e.of).Pinned,
+			BeforeLoss: e.Taken == knownLoss(e.of).Pinned,
 		})
 	}
 	return listed
@@ -151,7 +151,7 @@ func (h *history) keptByOtherVolumes(held volumes.Held) map[int64]bool {
 		wanted[other.Taken] = true // that copy stays at this instant for as long as its rounds fail
 		states := statesOf(other)
 		spare := surplus(moments(states), other.Taken)
-		pinned := readLoss(other).Pinned
+		pinned := knownLoss(other).Pinned
 		for _, e := range states {
 			wanted[e.Taken] = wanted[e.Taken] || e.Taken == pinned || !slices.Contains(spare, e.Taken)
 		}
@@ -168,17 +168,22 @@ func moments(states []earlier) (all []moment) {
 
 // dropStates deletes the states whose instants choose returns, except the one before a loss.
 func dropStates(ctx context.Context, dir volumes.Held, choose func([]earlier) []int64) error {
-	return treesync.ReplicaDir(dir.Data).Thin(ctx, func(chain []treesync.Earlier) (notes [][]byte) {
+	var unread error
+	err := treesync.ReplicaDir(dir.Data).Thin(ctx, func(chain []treesync.Earlier) (notes [][]byte) {
+		var last loss
+		if last, unread = readLoss(dir); unread != nil {
+			return nil
+		}
 		states := decodeStates(dir, chain)
 		chosen := choose(states)
-		pinned := readLoss(dir).Pinned
 		for _, e := range states {
-			if slices.Contains(chosen, e.Taken) && e.Taken != pinned {
+			if slices.Contains(chosen, e.Taken) && e.Taken != last.Pinned {
 				notes = append(notes, e.Note)
 			}
 		}
 		return notes
 	})
+	return errors.Join(unread, err)
 }
 
 // spareStates returns the bases, pasts and earlier states that may be deleted to free space, in that order and the
@@ -192,7 +197,7 @@ func (h *history) spareStates() (all []room.Spare) {
 		if dir.Role == volumes.Copy && len(own) > 0 {
 			isLast[own[len(own)-1].Dir()] = true
 		}
-		pinned := readLoss(dir).Pinned
+		pinned := knownLoss(dir).Pinned
 		states = append(states, slices.DeleteFunc(own, func(e earlier) bool { return e.Taken == pinned })...)
 	}
 	slices.SortStableFunc(states, func(a, b earlier) int { return cmp.Compare(a.Taken, b.Taken) })

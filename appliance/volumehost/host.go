@@ -221,7 +221,8 @@ func (h *Host) Drop(ctx context.Context, r volumerpc.Ref, role volumerpc.Role) e
 	return h.changeRole(ctx, ref, volumes.Role(role), func() error {
 		held, err := h.volumes.Find(ref, volumes.Copy)
 		dropsCopy := err == nil && role == volumerpc.Copy
-		if dropsCopy && readLoss(held).Pinned != 0 {
+		last, unread := readLoss(held)
+		if mayBePinned := unread != nil || last.Pinned != 0; dropsCopy && mayBePinned {
 			// The state before a loss outlives its copy. If it cannot do so alone, both stay.
 			if err = h.settle(ref.ID); err != nil {
 				return err

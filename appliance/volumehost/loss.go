@@ -3,6 +3,8 @@ package volumehost
 import (
 	"context"
 	"encoding/json"
+	"errors"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
@@ -41,9 +43,19 @@ type loss struct {
 
 func lossPath(dir volumes.Held) string { return filepath.Join(treesync.StateDir(dir.Data), lossFile) }
 
-func readLoss(dir volumes.Held) (l loss) {
-	text, _ := os.ReadFile(lossPath(dir)) // most copies have had none
-	_ = json.Unmarshal(text, &l)
+// readLoss returns an error if the file cannot be read. It may then pin any state, so none must be deleted.
+func readLoss(dir volumes.Held) (l loss, err error) {
+	text, err := os.ReadFile(lossPath(dir))
+	if errors.Is(err, fs.ErrNotExist) {
+		return l, nil // most copies have had no loss
+	}
+	_ = json.Unmarshal(text, &l) // a damaged file will not get better, and must not stop the copying for good
+	return l, err
+}
+
+// knownLoss is readLoss for callers that delete no state.
+func knownLoss(dir volumes.Held) loss {
+	l, _ := readLoss(dir)
 	return l
 }
 
@@ -58,8 +70,9 @@ func writeLoss(dir volumes.Held, l loss) error {
 // pinBeforeLoss is called before a round takes a copy from the state present to the instant next. If that round empties
 // the copy, it pins the state before the deletion. It reports whether a state is pinned.
 func (h *history) pinBeforeLoss(held volumes.Held, present moment, next int64, empties bool) (pinned bool, err error) {
-	if pinned = readLoss(held).Pinned != 0; pinned || !empties {
-		return pinned, nil
+	last, err := readLoss(held)
+	if pinned = last.Pinned != 0; err != nil || pinned || !empties {
+		return pinned, err
 	}
 	rescued := slices.DeleteFunc(h.volumes.BeforeLoss(), func(p volumes.Piece) bool { return p.ID != held.ID })
 	if len(rescued) >= maxLosses {
@@ -71,7 +84,7 @@ func (h *history) pinBeforeLoss(held volumes.Held, present moment, next int64, e
 
 // pinnedState returns the pinned state of a copy, if it has one and the round with the loss has committed.
 func pinnedState(held volumes.Held) (earlier, bool) {
-	l := readLoss(held)
+	l := knownLoss(held)
 	if l.Pinned == 0 {
 		return earlier{}, false
 	}
@@ -87,10 +100,11 @@ func (l loss) pinnedAmong(held volumes.Held, states []earlier) (earlier, bool) {
 	return states[i], true
 }
 
-// Pinned reports whether the state before a loss depends on a directory.
+// Pinned reports whether the state before a loss depends on a directory, or may.
 func Pinned(dir volumes.Held) bool {
 	_, pinned := pinnedState(dir)
-	return pinned
+	_, unread := readLoss(dir)
+	return pinned || unread != nil
 }
 
 // rescue makes the pinned state of a volume's copy a local volume, and removes the pin. The caller holds the lane
@@ -100,9 +114,9 @@ func (h *history) rescue(ctx context.Context, id string) error {
 	if !ok || held.Role != volumes.Copy {
 		return nil
 	}
-	l := readLoss(held)
-	if l.Pinned == 0 {
-		return nil
+	l, err := readLoss(held)
+	if err != nil || l.Pinned == 0 {
+		return err
 	}
 	chain, err := treesync.ReplicaDir(held.Data).ReadEarlier()
 	if err != nil {

@@ -1,6 +1,7 @@
 package volumehost
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"testing"
@@ -23,5 +24,22 @@ func TestJudge_HoldsOnToAPinnedStateAfterLossesWereAllowed(t *testing.T) {
 		if needed, err := new(history).pinBeforeLoss(held, full, 3, false); err != nil || needed != (l.Pinned != 0) {
 			t.Errorf("with %+v, the round must keep its state: %t, %v", l, needed, err)
 		}
+	}
+}
+
+func TestLoss_ThatCannotBeReadDoesNotCountAsNone(t *testing.T) {
+	held := volumes.Held{Data: filepath.Join(t.TempDir(), "data")}
+	states := filepath.Join(treesync.StateDir(held.Data), "earlier")
+	if err := errors.Join(os.MkdirAll(states, 0o700), os.Mkdir(lossPath(held), 0o700)); err != nil { // reading a directory fails
+		t.Fatal(err)
+	}
+	if _, err := new(history).pinBeforeLoss(held, moment{}, 3, false); err == nil {
+		t.Error("a round goes on as if no state were pinned")
+	}
+	if err := dropStates(t.Context(), held, func([]earlier) []int64 { return nil }); err == nil {
+		t.Error("states are deleted as if none were pinned")
+	}
+	if !Pinned(held) {
+		t.Error("a container may write to the directory")
 	}
 }

@@ -105,7 +105,7 @@ func (h *history) Discard(ctx context.Context, key string) error {
 	for _, held := range h.histories() {
 		if e, pinned := pinnedState(held); pinned && e.key() == key {
 			// Remove the pin. The state becomes an ordinary earlier state, which is deleted in time like the others.
-			err := h.lanes.run(ctx, held.ID, receiving, false, func(context.Context) error { return writeLoss(held, loss{At: readLoss(held).At}) })
+			err := h.lanes.run(ctx, held.ID, receiving, false, func(context.Context) error { return writeLoss(held, loss{At: knownLoss(held).At}) })
 			if err != nil {
 				return err
 			}

@@ -143,7 +143,7 @@ func (h *Host) prepareCopy(ref volumes.Ref, mode volumerpc.Mode) (volumes.Held, 
 		return volumes.Held{}, err
 	}
 	held, err := h.volumes.Receive(ref, volumes.Copy)
-	l := readLoss(held)
+	l := knownLoss(held)
 	uncommittedLoss := l.Pinned != 0 && held.Taken < l.At
 	if err == nil && uncommittedLoss {
 		err = writeLoss(held, loss{}) // the round with that loss has not committed, so the next is judged anew
