@@ -58,6 +58,8 @@ type imageSet struct {
 	// present are on nodes that are connected, and listed are those that the state refers to.
 	present []wire.Image
 	listed  []backup.Image
+	// unread is why the target's images could not be listed. Then listed lacks those of nodes that are down.
+	unread error
 }
 
 // usedImages returns the references of the images that services run, or would after a rollback.
@@ -89,10 +91,14 @@ func (t term) findImages(ctx context.Context, snap *store.Snapshot, target backu
 	used := slices.DeleteFunc(usedImages(snap), builtIn)
 	set.present = slices.DeleteFunc(t.Images.Made(used), func(i wire.Image) bool { return slices.ContainsFunc(i.Names, builtIn) })
 	var stored []restic.Snapshot
-	// If the repository cannot be read, that is reported when images are saved to it.
-	if repo, err := restic.Open(ctx, target, backupspec.ImageRepository); err == nil {
-		stored, _ = repo.Snapshots(ctx)
+	repo, err := restic.Open(ctx, target, backupspec.ImageRepository)
+	if err == nil {
+		stored, err = repo.Snapshots(ctx)
 		_ = repo.Close()
+	}
+	// A damaged snapshot could not be restored anyway, and saveImages repairs the repository.
+	if !errors.Is(err, restic.ErrNoRepository) && !errors.Is(err, restic.ErrDamaged) {
+		set.unread = err
 	}
 	set.listed = listImages(set.present, used, ofSwarm(stored, set.swarm))
 	return set
@@ -169,6 +175,9 @@ func (t term) saveImages(ctx context.Context, target backupspec.Target, set imag
 	}
 	if err = t.saveMissing(ctx, repo, set, repairable); err != nil {
 		return err
+	}
+	if set.unread != nil {
+		return set.unread // remove nothing: the next attempt lists the images again
 	}
 	stored, err := repo.Snapshots(ctx)
 	if err == nil {

@@ -12,8 +12,11 @@ import (
 
 	"skep/appliance/wire"
 	"skep/exec/restic"
+	"skep/exec/restic/restictest"
 	"skep/pki/backup"
 	"skep/store"
+	"skep/store/backupspec"
+	"skep/store/needs"
 	"skep/store/object"
 	"skep/store/storetest"
 )
@@ -59,5 +62,34 @@ func TestUsedImages_HasThoseOfKeptReleases(t *testing.T) {
 	})
 	if got := usedImages(s.Snapshot()); !slices.Equal(got, []string{image}) {
 		t.Errorf("got %q", got)
+	}
+}
+
+// downNode is the index of a swarm whose only node with an image is down.
+type downNode struct{}
+
+func (downNode) Complete() bool             { return true }
+func (downNode) Made([]string) []wire.Image { return nil }
+
+func TestSaveImages_RemovesNothingAfterTheTargetWasBrieflyUnreadable(t *testing.T) {
+	needs.Slow(t)
+	s, target := storetest.New(t), restictest.Parse(t, restictest.Folder(t.TempDir()))
+	s.Write(t, func(tx *store.Tx) { tx.Create(&object.Cluster{ID: "swarm", Format: object.CurrentFormat}) })
+	repo, err := restic.OpenOrInit(t.Context(), target, backupspec.ImageRepository)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer repo.Close()
+	if _, err = repo.BackupStream(t.Context(), imageFile, strings.NewReader("image"), restic.Options{Series: "swarm", Tags: []string{imageTag + sum("a")}}); err != nil {
+		t.Fatal(err)
+	}
+	backups := term{Saver: Saver{Images: downNode{}}}
+	away := restictest.Parse(t, restictest.Folder(t.TempDir()+"/unmounted"))
+	set := backups.findImages(t.Context(), s.Snapshot(), away)
+	if err = backups.saveImages(t.Context(), target, set, nil); err == nil {
+		t.Error("a backup that may lack an image has succeeded")
+	}
+	if left, err := repo.Snapshots(t.Context()); err != nil || len(left) != 1 {
+		t.Errorf("the target has %d images (%v), want one", len(left), err)
 	}
 }
