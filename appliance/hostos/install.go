@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"os"
 	"path/filepath"
 	"time"
 
@@ -36,6 +37,9 @@ func (s *System) InstallUnattended(ctx context.Context) error {
 }
 
 func install(ctx context.Context, i config.Install, progress func(string)) error {
+	if _, err := os.Stat(nodeFile); err != nil {
+		return err // without its node file, nobody could reach the installed system
+	}
 	disk, err := blockdev.FindWhole(blockdev.List(), i.Disk)
 	for end := time.Now().Add(diskTimeout); err != nil && time.Now().Before(end) && pace.Pause(ctx, time.Second) == nil; {
 		disk, err = blockdev.FindWhole(blockdev.List(), i.Disk)

@@ -2,6 +2,7 @@ package upgrade
 
 // The unexported functions that tests call.
 var (
+	CopyNodeFile  = copyNodeFile
 	DropPartition = dropPartition
 	ParseCmdline  = parseCmdline
 	Disks         = disks

@@ -303,6 +303,9 @@ func copyNodeFile(nodeFile, beside, to string) error {
 	if err := copyDir(beside, to); err != nil {
 		return err
 	}
+	if _, err := os.Stat(nodeFile); errors.Is(err, os.ErrNotExist) {
+		return nil // the machine runs with the defaults, and so will the installed system
+	}
 	return copyFile(nodeFile, filepath.Join(to, "swarm.yaml")) // last: beside may have an older one
 }
 

@@ -179,3 +179,16 @@ func TestDisks_AreToldByWhatTheirOwnerKnows(t *testing.T) {
 		t.Error(got)
 	}
 }
+
+func TestCopyNodeFile_AcceptsAMachineThatHasNone(t *testing.T) {
+	from, to := t.TempDir(), t.TempDir()
+	if err := os.Symlink(from+"/missing", from+"/swarm.yaml"); err != nil {
+		t.Fatal(err)
+	}
+	if err := upgrade.CopyNodeFile(from+"/swarm.yaml", from+"/skep", to); err != nil {
+		t.Error(err)
+	}
+	if err := upgrade.CopyNodeFile(from, from+"/skep", to); err == nil {
+		t.Error("a node file that cannot be read is left out")
+	}
+}
