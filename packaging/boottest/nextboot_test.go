@@ -38,7 +38,7 @@ func TestImage_RefusesABootThatWouldFail(t *testing.T) {
 	m.once("is confirmed", o.typing("disks:", "node-file", "apply", "--patch", "--force", "-"))
 	m.until("would not return to its swarm .*"+reason, o.skep("status"))
 	m.once(reason, failing(o.skep("os", "reboot")))
-	m.once("data:\n.*"+reason, failing(o.skep("os", "update", "--detach", update)))
+	m.once("after a reboot:\n.*"+reason, failing(o.skep("os", "update", "--detach", update)))
 	m.once("", o.skep("os", "reboot", "--force"))
 	m.until("waiting for its data at /d", o.skep("service", "ps", "--no-trunc", "db"))
 
