@@ -138,6 +138,8 @@ func (st *storage) createData(ctx context.Context) (err error) {
 	case st.file.expectsFile:
 		// The file may ask for encryption, which cannot be added later.
 		err = errors.New("the data partition will not be formatted until the node file has been fetched")
+	case st.file.mayWantEncryption:
+		err = errors.New("the data partition will not be formatted until the node file is valid, because that file may ask for encryption: correct it, and reboot")
 	case st.file.cfg.Encryption == config.ByKey:
 		d.state = waitsForKey
 		err = errors.New("the new data partition is waiting for its encryption key")

@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"reflect"
+	"regexp"
 
 	"golang.org/x/sys/unix"
 
@@ -33,6 +34,9 @@ const (
 	maxCopied = 4 << 20
 )
 
+// mentionsEncryption matches the key "encryption" outside comments, and most misspellings of it.
+var mentionsEncryption = regexp.MustCompile(`(?im)^[^#\n]*(enc?r|crypt)\w* *"?:`)
+
 // nodeFile chooses the node file among those that the sources offer.
 type nodeFile struct {
 	journal  *journal
@@ -48,6 +52,8 @@ type nodeFile struct {
 	expectsFile bool
 	// withoutFile is set if cfg has only defaults, because there is no usable file.
 	withoutFile bool
+	// mayWantEncryption is set if the file is invalid, and seems to ask for encryption.
+	mayWantEncryption bool
 	// cfg is the node file at the start. The node sends later changes.
 	cfg *config.Config
 }
@@ -200,8 +206,11 @@ func (nf *nodeFile) usableText() ([]byte, error) {
 // makes the same choice and reports the problem.
 func (nf *nodeFile) chooseConfig() {
 	text, err := nf.usableText()
+	nf.mayWantEncryption = false
 	if err != nil {
 		nf.journal.log("%v", err)
+		invalid, readErr := nf.store.Read()
+		nf.mayWantEncryption = readErr != nil || mentionsEncryption.Match(invalid)
 	}
 	nf.cfg, _ = config.Parse(text, "")
 	nf.withoutFile = config.IsEmpty(text)

@@ -68,3 +68,22 @@ func TestAccept_TriesAFailedCopyAgain(t *testing.T) {
 		t.Errorf("after %d tries the errors are %v and %v, and the origin has %q", tries, first, second, m.origin.Text)
 	}
 }
+
+func TestChooseConfig_NoticesEncryptionInAnInvalidFile(t *testing.T) {
+	for text, want := range map[string]bool{
+		"encryption: tpm\nhostnme: a\n":   true,
+		"Encrypton: key\r\n":              true,
+		"{encryption: tmp}":               true,
+		"# encryption: tpm\nhostnme: a\n": false,
+		"hostnme: a\n":                    false,
+		"hostname: crypt\n":               false,
+		"encryption: tpm\n":               false,
+	} {
+		dir := t.TempDir()
+		m := &nodeFile{journal: new(journal), store: &nodefile.Store{Path: dir + "/swarm.yaml", History: dir + "/history"}}
+		check(t, os.WriteFile(m.store.Path, []byte(text), 0o600))
+		if m.chooseConfig(); m.mayWantEncryption != want {
+			t.Errorf("%q: got %t", text, m.mayWantEncryption)
+		}
+	}
+}

@@ -36,6 +36,23 @@ func TestImage_IsUpdatedWhileLocked(t *testing.T) {
 	m.powerOff()
 }
 
+// TestImage_EncryptsAfterATypoInItsFirstNodeFile corrects the file between two boots.
+func TestImage_EncryptsAfterATypoInItsFirstNodeFile(t *testing.T) {
+	needsVM(t)
+	t.Parallel()
+	dir, api := t.TempDir(), port(t)
+	o := newOperator(t, api)
+	hardware := append(ownDisk(t, dir, imageDisk(t, "-cloud")), userNetwork(api)...)
+	m := start(t, dir, "typo", append(hardware, "-fw_cfg", "name=opt/skep/swarm.yaml,file="+o.save("encryption: key\nhostnme: vm1\n"))...)
+	m.until("will not be formatted until the node file is valid", m.console)
+	m.starts(1)
+	m.powerOff()
+
+	m = start(t, dir, "corrected", append(hardware, "-fw_cfg", "name=opt/skep/swarm.yaml,file="+o.save("encryption: key\nhostname: vm1\n"))...)
+	m.until("waiting for its encryption key", o.skep("status"))
+	m.powerOff()
+}
+
 // TestImage_LocksOnlyAtABoot has no time server, and boots the second time with a dead clock battery. The
 // machine accepts its operator's certificate only if it has saved the time.
 func TestImage_LocksOnlyAtABoot(t *testing.T) {
