@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -49,8 +50,11 @@ func readLoss(dir volumes.Held) (l loss, err error) {
 	if errors.Is(err, fs.ErrNotExist) {
 		return l, nil // most copies have had no loss
 	}
+	if err != nil {
+		return l, fmt.Errorf("%w; if this lasts, remove that file, which may give up the state from before a loss", err)
+	}
 	_ = json.Unmarshal(text, &l) // a damaged file will not get better, and must not stop the copying for good
-	return l, err
+	return l, nil
 }
 
 // knownLoss is readLoss for callers that delete no state.
