@@ -13,6 +13,7 @@ import (
 	"skep/admin/osimage/gpt"
 	"skep/appliance/boot/blockdev"
 	"skep/appliance/boot/crypt"
+	"skep/appliance/boot/initctl"
 )
 
 // The data partition is mounted on /var, and holds everything that the machine keeps across reboots. It is set up in
@@ -137,9 +138,7 @@ func (st *storage) createData(ctx context.Context) (err error) {
 		// It has data, or cannot be used.
 	case st.file.expectsFile:
 		// The file may ask for encryption, which cannot be added later.
-		err = errors.New("the data partition will not be formatted until the node file has been fetched")
-	case st.file.mayWantEncryption:
-		err = errors.New("the data partition will not be formatted until the node file is valid, because that file may ask for encryption: correct it, and reboot")
+		err = errors.New(initctl.NotFormatted + " has been fetched")
 	case st.file.cfg.Encryption == config.ByKey:
 		d.state = waitsForKey
 		err = errors.New("the new data partition is waiting for its encryption key")
@@ -147,6 +146,8 @@ func (st *storage) createData(ctx context.Context) (err error) {
 		if d.vault, err = crypt.CreateWithTPM(d.partition, crypt.OpenTPM); err == nil {
 			err = st.mountVault(ctx)
 		}
+	case st.file.mayWantEncryption:
+		err = errors.New(initctl.NotFormatted + " is valid, because that file may ask for encryption")
 	default:
 		if err = blockdev.FormatExt4(d.partition); err == nil {
 			err = st.mountData(ctx, d.partition.Name(), d.size, true)

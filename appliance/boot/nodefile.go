@@ -35,7 +35,7 @@ const (
 )
 
 // mentionsEncryption matches the key "encryption" outside comments, and most misspellings of it.
-var mentionsEncryption = regexp.MustCompile(`(?im)^[^#\n]*(enc?r|crypt)\w* *"?:`)
+var mentionsEncryption = regexp.MustCompile(`(?im)^[^#\n]*((enc?r|crypt)\w* *["']?:|\bencryption\b)`)
 
 // nodeFile chooses the node file among those that the sources offer.
 type nodeFile struct {

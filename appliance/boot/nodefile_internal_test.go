@@ -73,6 +73,8 @@ func TestChooseConfig_NoticesEncryptionInAnInvalidFile(t *testing.T) {
 	for text, want := range map[string]bool{
 		"encryption: tpm\nhostnme: a\n":   true,
 		"Encrypton: key\r\n":              true,
+		"encryption = tpm\n":              true,
+		"'encrypt': tpm\n":                true,
 		"{encryption: tmp}":               true,
 		"# encryption: tpm\nhostnme: a\n": false,
 		"hostnme: a\n":                    false,

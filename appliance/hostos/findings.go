@@ -43,6 +43,8 @@ func Problems() (all []problems.Problem) {
 		lines := strings.Split(strings.TrimSpace(p.Text), "\n")
 		hint := "skep os logs kernel"
 		switch {
+		case strings.HasPrefix(p.Text, initctl.NotFormatted):
+			hint = "skep node-file edit  # or correct the file at its source; then run 'skep os reboot'"
 		case p.Part == "data" && f.NoData && !f.Locked:
 			hint = "skep os reboot  # if the disk is too small, enlarge it first; if it is damaged, copy it and repair it with e2fsck on another machine"
 		case p.Part == "node" || p.Part == "kernel":

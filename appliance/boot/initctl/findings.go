@@ -70,3 +70,6 @@ func ReadFindings(path string) (f Findings, err error) {
 	}
 	return f, err
 }
+
+// NotFormatted begins the text of the problem of a new data partition that waits for a usable node file.
+const NotFormatted = "the data partition will not be formatted until the node file"
