@@ -13,9 +13,11 @@ import (
 )
 
 // DefaultDevice returns the device of the preferred default route of IPv4, or nil if there is none.
-func DefaultDevice() (device *net.Interface, err error) {
+func DefaultDevice() (*net.Interface, error) { return defaultDevice(new(netlink.Handle)) }
+
+func defaultDevice(h *netlink.Handle) (device *net.Interface, err error) {
 	routes, err := List(func() ([]netlink.Route, error) {
-		return netlink.RouteListFiltered(unix.AF_INET, &netlink.Route{}, netlink.RT_FILTER_DST)
+		return h.RouteListFiltered(unix.AF_INET, &netlink.Route{}, netlink.RT_FILTER_DST)
 	})
 	if err != nil {
 		return nil, fmt.Errorf("list routes: %w", err)
@@ -24,8 +26,8 @@ func DefaultDevice() (device *net.Interface, err error) {
 		if len(r.MultiPath) > 0 {
 			r.LinkIndex = r.MultiPath[0].LinkIndex
 		}
-		if r.LinkIndex != 0 {
-			l, err := netlink.LinkByIndex(r.LinkIndex)
+		if r.LinkIndex != 0 { // "unreachable default" has none
+			l, err := h.LinkByIndex(r.LinkIndex)
 			if err != nil {
 				return nil, fmt.Errorf("find the device of the default route: %w", err)
 			}

@@ -143,27 +143,11 @@ func ForwardIPv6() error {
 
 // MTU returns the MTU of the default route's device.
 func (c *Conn) MTU() (int, error) {
-	routes, err := List(func() ([]netlink.Route, error) { return c.h.RouteList(nil, unix.AF_INET) })
-	if err != nil {
-		return 0, fmt.Errorf("list routes: %w", err)
+	device, err := defaultDevice(c.h)
+	if device == nil {
+		return defaultMTU, err
 	}
-	for _, r := range routes {
-		if p, ok := prefix(r.Dst); r.Dst != nil && (!ok || p.Bits() > 0) {
-			continue
-		}
-		if len(r.MultiPath) > 0 {
-			r.LinkIndex = r.MultiPath[0].LinkIndex
-		}
-		if r.LinkIndex == 0 {
-			continue // such as "unreachable default"
-		}
-		l, err := c.h.LinkByIndex(r.LinkIndex)
-		if err != nil {
-			return 0, fmt.Errorf("find the default route's link: %w", err)
-		}
-		return l.Attrs().MTU, nil
-	}
-	return defaultMTU, nil
+	return device.MTU, nil
 }
 
 // Sysctl sets a value below /proc/sys, in the thread's namespace, unless it is set
