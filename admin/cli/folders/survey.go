@@ -82,10 +82,7 @@ func askNodes(ctx context.Context, c client.APIClient, s *mounts.Swarm, paths []
 		})
 	}
 	asking.Wait()
-	s.Restricted = slices.ContainsFunc(failures, func(err error) bool {
-		refused, ok := errors.AsType[*apiclient.ServerError](err)
-		return ok && refused.Status == http.StatusForbidden
-	})
+	s.Restricted = slices.ContainsFunc(failures, func(err error) bool { return apiclient.HasStatus(err, http.StatusForbidden) })
 }
 
 // findTasks notes which of the stack's services each node runs, and when the first was created.
