@@ -21,6 +21,7 @@ type GCStore interface {
 	Evict(images.Unused) (bool, error)
 	Leftovers() int64
 	Sweep() (int64, error)
+	CanSweep() error
 }
 
 // Collector offers the images that a node can do without. All fields are required.
@@ -117,6 +118,9 @@ func (c *Collector) offer(unused []images.Unused, verdicts []Verdict) (spares []
 
 // remove asks the leader again, since a deploy or a rollback may have named the image meanwhile.
 func (c *Collector) remove(ctx context.Context, u images.Unused, offered room.Kind) error {
+	if err := c.Store.CanSweep(); err != nil {
+		return err // the image would be lost, and no space freed
+	}
 	verdicts, err := c.Ask(ctx, askAbout(true, u))
 	if err != nil {
 		return err

@@ -23,12 +23,14 @@ type shelf struct {
 	all      []images.Unused
 	verdicts map[digest.Digest]imagehost.Verdict
 	away     error
+	blocked  error
 	keep     bool
 	removed  []string
 }
 
 func (s *shelf) Unused() []images.Unused { return s.all }
 func (s *shelf) Leftovers() int64        { return 0 }
+func (s *shelf) CanSweep() error         { return s.blocked }
 func (s *shelf) Sweep() (int64, error)   { return 0, nil }
 
 func (s *shelf) Evict(u images.Unused) (bool, error) {
@@ -101,6 +103,14 @@ func TestSpares_CountSharedLayersOnceAndAskAgain(t *testing.T) {
 	}
 	if got += strings.Join(s.removed, " "); got != "older 1 <nil>; newer 2 the data is still needed; ended 103 <nil>; older task ended" {
 		t.Error(got)
+	}
+}
+
+func TestSpares_StayAndSayWhyIfTheirRemovalFreesNothing(t *testing.T) {
+	s := &shelf{all: []images.Unused{{Pulled: true, Layers: layers{"own": 1}}}, blocked: errors.New("an image cannot be read")}
+	spares, _ := s.spares(t.Context())
+	if err := spares[0].Drop(t.Context()); !errors.Is(err, s.blocked) || len(s.removed) > 0 {
+		t.Errorf("got %v, and %q is removed", err, s.removed)
 	}
 }
 

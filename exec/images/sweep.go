@@ -2,6 +2,7 @@ package images
 
 import (
 	"errors"
+	"fmt"
 	"io/fs"
 
 	"github.com/opencontainers/go-digest"
@@ -25,8 +26,10 @@ func (s *Store) Sweep() (int64, error) {
 func (s *Store) detach() (freed int64, files []func() error, err error) {
 	s.write.Lock()
 	defer s.write.Unlock()
-	live, known := s.live(s.state.Load())
-	if !known {
+	live, unknown := s.live(s.state.Load())
+	if unknown != nil {
+		// The pull or removal that sweeps has done its own job.
+		s.log.Warn("cannot remove unused image data", "err", unknown)
 		return freed, nil, nil
 	}
 	var errs []error
@@ -56,12 +59,18 @@ func (s *Store) detach() (freed int64, files []func() error, err error) {
 	return freed, files, errors.Join(errs...)
 }
 
-// live returns the digests of all content of all images. known is false while an image that
+// CanSweep returns an error if an image keeps [Store.Sweep] from removing anything.
+func (s *Store) CanSweep() error {
+	_, err := s.live(s.state.Load())
+	return err
+}
+
+// live returns the digests of all content of all images. It fails while an image that
 // containers use is damaged: its layers must stay, and its manifest does not say which they
-// are. A damaged image without containers has to be pulled again in any case. known is also false
+// are. A damaged image without containers has to be pulled again in any case. It also fails
 // while an image cannot be read, because it may be intact.
-func (s *Store) live(st *catalog.Catalog) (live map[digest.Digest]bool, known bool) {
-	live = map[digest.Digest]bool{}
+func (s *Store) live(st *catalog.Catalog) (map[digest.Digest]bool, error) {
+	live := map[digest.Digest]bool{}
 	for target, rec := range st.Images {
 		live[target], live[rec.Manifest], live[rec.Config] = true, true, true
 		for _, index := range rec.Via {
@@ -69,12 +78,10 @@ func (s *Store) live(st *catalog.Catalog) (live map[digest.Digest]bool, known bo
 		}
 		img, err := s.Read(rec)
 		if err != nil && len(s.config.InUse(rec.ID())) > 0 {
-			s.log.Warn("an image in use is damaged; no image data will be removed until it is pulled again", "image", rec.ID(), "err", err)
-			return nil, false
+			return nil, fmt.Errorf("image %s is in use and damaged, and no image data is removed until it is pulled again: %w", rec.ID(), err)
 		}
 		if _, isUnreadable := errors.AsType[*fs.PathError](err); isUnreadable {
-			s.log.Warn("cannot read an image; no image data will be removed until it can be read or is removed", "image", rec.ID(), "err", err)
-			return nil, false
+			return nil, fmt.Errorf("image %s cannot be read, and no image data is removed until it can be read or is removed: %w", rec.ID(), err)
 		}
 		if err != nil {
 			continue
@@ -91,5 +98,5 @@ func (s *Store) live(st *catalog.Catalog) (live map[digest.Digest]bool, known bo
 			}
 		}
 	}
-	return live, true
+	return live, nil
 }

@@ -82,10 +82,10 @@ func (s *Store) DiskUsage(ctx context.Context) (usage image.DiskUsage, err error
 
 // Leftovers returns the bytes that [Store.Sweep] would free, such as the layers of a pull that has failed.
 func (s *Store) Leftovers() (bytes int64) {
-	live, known := s.live(s.state.Load())
+	live, err := s.live(s.state.Load())
 	isLeft := func(d digest.Digest) bool {
 		unleased, _ := s.blobs.IfUnleased(d, func() error { return nil })
-		return known && !live[d] && unleased
+		return err == nil && !live[d] && unleased
 	}
 	for d, size := range s.blobs.All() {
 		if isLeft(d) {
