@@ -19,6 +19,7 @@ import (
 	"skep/pki"
 	"skep/store"
 	"skep/store/errkind"
+	"skep/store/labelspec"
 	"skep/store/object"
 	"skep/store/pace"
 	"skep/store/volumes"
@@ -205,7 +206,7 @@ func (n *Maintenance) drain(ctx context.Context) error {
 		}
 		left := 0
 		for _, c := range list {
-			if c.Labels["com.docker.swarm.task.id"] != "" {
+			if labelspec.TaskOf(c.Labels, c.Names...) != "" {
 				left++
 			}
 		}

@@ -16,6 +16,7 @@ import (
 	"skep/appliance/boot/initctl"
 	"skep/appliance/boot/upgrade"
 	"skep/store/datapath"
+	"skep/store/labelspec"
 )
 
 // rebootTimeout limits how long a node delays its machine's reboot for tasks to move.
@@ -117,7 +118,7 @@ func (n *Maintenance) tasksHaveVolumes(ctx context.Context) bool {
 		return m.Type == mount.TypeVolume || m.Type == mount.TypeBind && m.RW && datapath.Is(m.Source)
 	}
 	for _, c := range list {
-		if c.Labels["com.docker.swarm.task.id"] != "" && slices.ContainsFunc(c.Mounts, hasData) {
+		if labelspec.TaskOf(c.Labels, c.Names...) != "" && slices.ContainsFunc(c.Mounts, hasData) {
 			return true
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/swarm"
 )
 
@@ -67,4 +68,21 @@ func TestEnd_EndsMaintenanceOnlyOnceAfterEachReboot(t *testing.T) {
 	wantRequests("a restart of the process", 0)
 	(&Maintenance{Swarm: s, RebootMark: mark}).Begin(t.Context())
 	wantRequests("a shutdown that was cancelled", 1)
+}
+
+type listedContainers []container.Summary
+
+func (l listedContainers) List(context.Context, bool, bool) ([]container.Summary, error) {
+	return l, nil
+}
+
+func TestTasksHaveVolumes_IgnoresAContainerThatInheritedATasksLabel(t *testing.T) {
+	for name, want := range map[string]bool{"/db.1.t": true, "/mine": false} {
+		n := &Maintenance{Containers: listedContainers{{
+			Names: []string{name}, Labels: map[string]string{"com.docker.swarm.task.id": "t"}, Mounts: []container.MountPoint{{Type: "volume"}},
+		}}}
+		if got := n.tasksHaveVolumes(t.Context()); got != want {
+			t.Errorf("%s: got %t", name, got)
+		}
+	}
 }

@@ -10,7 +10,7 @@ import (
 func (e *Engine) LastingFolders() (all []string) {
 	for _, c := range e.index.all() {
 		r := c.Record()
-		returnsByItself := ofTask(&r) || !r.Host.RestartPolicy.IsNone()
+		returnsByItself := r.IsTask() || !r.Host.RestartPolicy.IsNone()
 		if !returnsByItself || !c.Status().Running {
 			continue
 		}

@@ -53,7 +53,7 @@ func (e *Engine) MisleadingMounts() (all []DockerMount) {
 				continue
 			}
 			found := DockerMount{Container: r.Name, Path: m.Mount.Source}
-			if ofTask(&r) {
+			if r.IsTask() {
 				found.Service = r.Config.Labels[labelServiceName]
 			}
 			all = append(all, found)

@@ -27,7 +27,7 @@ type failures struct {
 // failureOf returns a failure of a container, without its details.
 func failureOf(r *record.Container, at time.Time) crashes.Failure {
 	f := crashes.Failure{Subject: crashes.Subject{Container: r.ID}, Name: r.Name, At: at}
-	if !ofTask(r) {
+	if !r.IsTask() {
 		return f
 	}
 	f.Name = r.Config.Labels[labelServiceName]
@@ -58,7 +58,7 @@ func (fs failures) noteExit(c *instance, s record.Status) {
 	f := failureOf(&r, time.Now())
 	signalled := c.signalled.Load()
 	switch {
-	case s.Stopped && ofTask(&r) && c.healthStatus() == container.Unhealthy: // its task has stopped it for that
+	case s.Stopped && r.IsTask() && c.healthStatus() == container.Unhealthy: // its task has stopped it for that
 		f.Cause = "failed health check"
 	case s.Stopped, s.ExitCode == 0, signalled != nil && time.Since(*signalled) < signalEffect:
 		return

@@ -121,19 +121,19 @@ func TestSwarmVolume_HasOneWritingTaskAndIsNeverReplaced(t *testing.T) {
 	task := func(script ...string) string {
 		r := onVolume(script...)
 		r.Labels = map[string]string{"com.docker.swarm.task.id": "t"}
-		c, err := e.CreateWith(ctx, "", r, containers.Extra{Volumes: []volumes.Grant{{Name: "pg", ID: pg.ID, Epoch: 1, New: true}}})
+		c, err := e.CreateWith(ctx, script[0]+".t", r, containers.Extra{Volumes: []volumes.Grant{{Name: "pg", ID: pg.ID, Epoch: 1, New: true}}})
 		succeed(t, err)
 		return c.ID
 	}
 	first, second, plain := task("deaf"), task("write", "/data/f", "x"), create(t, e, onVolume("deaf"))
-	start(t, e, first)
-	if err := e.Start(ctx, second); !errors.Is(err, taskerr.ErrTemporary) || inspect(t, e, second).State.Status != "created" {
+	succeed(t, e.StartInTurn(ctx, first))
+	if err := e.StartInTurn(ctx, second); !errors.Is(err, taskerr.ErrTemporary) || inspect(t, e, second).State.Status != "created" {
 		t.Fatalf("a second writer: %v", err)
 	}
 	if err := e.Start(ctx, plain); !errdefs.IsConflict(err) {
 		t.Fatalf("a container that writes beside the task: %v", err)
 	}
-	succeed(t, e.Kill(ctx, first, ""), e.Start(ctx, second))
+	succeed(t, e.Kill(ctx, first, ""), e.StartInTurn(ctx, second))
 	wait(t, e, second)
 	start(t, e, plain)
 	if err := w.vols.Close(pg); !errdefs.IsConflict(err) {
@@ -142,7 +142,7 @@ func TestSwarmVolume_HasOneWritingTaskAndIsNeverReplaced(t *testing.T) {
 	_, err := os.Stat(filepath.Join(w.vols.Path("pg"), "f"))
 	succeed(t, err, e.Kill(ctx, plain, ""), w.vols.Close(pg))
 	_, err = e.StatPath(ctx, plain, "/data")
-	for _, err := range []error{err, e.Start(ctx, plain), e.Start(ctx, first)} {
+	for _, err := range []error{err, e.Start(ctx, plain), e.StartInTurn(ctx, first)} {
 		if err == nil || !strings.Contains(err.Error(), "closed") {
 			t.Errorf("a closed home: %v", err)
 		}

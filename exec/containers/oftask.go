@@ -2,7 +2,6 @@ package containers
 
 import (
 	"context"
-	"strings"
 
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/container"
@@ -18,16 +17,9 @@ import (
 // labelServiceName is the label with the name of the service that a task's container belongs to.
 const labelServiceName = "com.docker.swarm.service.name"
 
-// ofTask reports whether a container is a task's. The label alone does not say so: an image that was
-// committed from such a container passes it on.
-func ofTask(r *record.Container) bool {
-	task := r.Config.Labels[labelTaskID]
-	return task != "" && strings.HasSuffix(r.Name, "."+task)
-}
-
 // refuseForTask returns nil unless the container is a task's. why continues the error's sentence.
 func refuseForTask(r *record.Container, why string) error {
-	if !ofTask(r) {
+	if !r.IsTask() {
 		return nil
 	}
 	return errkind.Errorf(errdefs.ErrConflict, "container %s belongs to a task of service %s, %s", r.Name, r.Config.Labels[labelServiceName], why)

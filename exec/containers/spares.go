@@ -38,7 +38,7 @@ type stoppedLayer struct {
 func (in *inspector) stoppedLayers(ctx context.Context, ofTasks bool) (all []stoppedLayer) {
 	for _, c := range in.index.all() {
 		s := c.Status()
-		if s.Running || s.StartedAt.IsZero() || ofTask(new(c.Record())) != ofTasks {
+		if s.Running || s.StartedAt.IsZero() || new(c.Record()).IsTask() != ofTasks {
 			continue
 		}
 		m := c.layer.Load()

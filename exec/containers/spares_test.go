@@ -23,9 +23,6 @@ func TestTaskLayers_AreOnlyThoseOfFinishedTasksWithoutData(t *testing.T) {
 	for _, name := range []string{"late.t", "early.t", "running.t", "mine", "unmerged.t"} {
 		r, extra := request("deaf"), containers.Extra{}
 		r.Labels = map[string]string{"com.docker.swarm.task.id": "t"}
-		if name != "mine" {
-			r.Labels["com.docker.swarm.task.name"] = name
-		}
 		if name == "unmerged.t" {
 			r.HostConfig.Mounts = []mount.Mount{{Type: "volume", Source: "pg", Target: "/app.db", VolumeOptions: &mount.VolumeOptions{Subpath: "app.db"}}}
 			extra.Volumes = []volumes.Grant{{Name: "pg", ID: pg.ID, Epoch: pg.Epoch}}

@@ -10,9 +10,6 @@ import (
 	"skep/exec/volumes"
 )
 
-// labelTaskID marks the container of a task.
-const labelTaskID = "com.docker.swarm.task.id"
-
 // visitOf returns the visit of a container to its volumes, or nil if it has none.
 func visitOf(r *record.Container, runs bool) *volumes.Visit {
 	writes := map[string]bool{}
@@ -24,7 +21,7 @@ func visitOf(r *record.Container, runs bool) *volumes.Visit {
 	if len(writes) == 0 {
 		return nil
 	}
-	return &volumes.Visit{Container: r.ID, Runs: runs, Task: r.Config.Labels[labelTaskID] != "", Writes: writes, Below: volumesBelow(r), Grants: r.Extra.Volumes}
+	return &volumes.Visit{Container: r.ID, Runs: runs, Task: r.IsTask(), Writes: writes, Below: volumesBelow(r), Grants: r.Extra.Volumes}
 }
 
 // volumesBelow returns [volumes.Visit.Below].

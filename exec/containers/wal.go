@@ -80,7 +80,7 @@ func (l *sqliteLogs) UnmergedLogs(id, volume string) (paths []string) {
 // processes have ended, and before the container releases its volumes.
 func (l *sqliteLogs) mergeLogs(ctx context.Context, c *instance) {
 	r := c.Record()
-	if r.Config.Labels[labelTaskID] == "" {
+	if !r.IsTask() {
 		return // Any other container is started again with its layer, as in Docker.
 	}
 	for _, m := range l.mountsWithWAL(&r) {

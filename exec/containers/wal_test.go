@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -36,20 +37,26 @@ func TestTask_LeavesTheLogOfSQLiteInItsDatabase(t *testing.T) {
 	for name, c := range map[string]struct {
 		logAge   time.Duration
 		logOwner int
+		isUsers  bool
 		want     string
 	}{
 		"it is killed":                    {want: "merged.db"},
 		"the file was replaced meanwhile": {logAge: time.Minute, want: "app.db"},
 		"its user may not write the file": {logOwner: 70, want: "app.db"},
+		"it has only inherited the label": {isUsers: true, want: "app.db"},
 	} {
 		succeed(t, os.WriteFile(db, sqliteFile(t, "app.db"), 0o644))
 		r := request("deaf")
 		r.Labels = map[string]string{"com.docker.swarm.task.id": "t"}
 		r.HostConfig.Mounts = []mount.Mount{{Type: "volume", Source: "pg", Target: "/app.db", VolumeOptions: &mount.VolumeOptions{Subpath: "app.db"}}}
-		made, err := e.CreateWith(ctx, "", r, containers.Extra{Volumes: []volumes.Grant{{Name: "pg", ID: pg.ID, Epoch: pg.Epoch}}})
+		containerName := strings.ReplaceAll(name, " ", "-")
+		if !c.isUsers {
+			containerName += ".t"
+		}
+		made, err := e.CreateWith(ctx, containerName, r, containers.Extra{Volumes: []volumes.Grant{{Name: "pg", ID: pg.ID, Epoch: pg.Epoch}}})
 		succeed(t, err)
 		id := made.ID
-		start(t, e, id)
+		succeed(t, e.StartInTurn(ctx, id))
 		log := filepath.Join(inspect(t, e, id).GraphDriver.Data["UpperDir"], "app.db-wal")
 		written := time.Now().Add(-c.logAge)
 		succeed(t, os.WriteFile(log, sqliteFile(t, "app.db-wal"), 0o644), os.Chtimes(log, written, written), os.Chown(log, c.logOwner, c.logOwner))

@@ -18,6 +18,7 @@ import (
 	"skep/exec/logline"
 	"skep/store/devicespec"
 	"skep/store/errkind"
+	"skep/store/labelspec"
 	"skep/store/object"
 )
 
@@ -103,7 +104,7 @@ func (x *Executor) Retain(ctx context.Context, ids []string) error {
 		return err
 	}
 	for _, c := range list {
-		id := taskOf(c)
+		id := labelspec.TaskOf(c.Labels, c.Names...)
 		if id == "" || slices.Contains(ids, id) {
 			continue
 		}
@@ -113,16 +114,6 @@ func (x *Executor) Retain(ctx context.Context, ids []string) error {
 		}
 	}
 	return nil
-}
-
-// taskOf returns the ID of a container's task, or "" if it is a user's own. The label alone does not say so: an image
-// that was committed from a task's container passes it on.
-func taskOf(c container.Summary) string {
-	id := c.Labels[labelTaskID]
-	if slices.ContainsFunc(c.Names, func(name string) bool { return strings.HasSuffix(name, "."+id) }) {
-		return id
-	}
-	return ""
 }
 
 // TaskLogs yields the output of the task's container on this node. With q.Follow it waits until the
@@ -151,7 +142,7 @@ func (x *Executor) containerOf(ctx context.Context, task string) (string, error)
 		return "", err
 	}
 	for _, c := range list {
-		if taskOf(c) == task {
+		if labelspec.TaskOf(c.Labels, c.Names...) == task {
 			return c.ID, nil
 		}
 	}

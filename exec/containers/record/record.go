@@ -92,13 +92,14 @@ func (s *Status) Response() container.WaitResponse {
 	return r
 }
 
+// IsTask reports whether the container is that of a swarm task.
+func (r *Container) IsTask() bool { return labelspec.TaskOf(r.Config.Labels, r.Name) != "" }
+
 // IsSpentTask reports whether the container is that of a task that does not run, and takes no volume with it. A task can
 // end without having started. One that is yet to start has the image of its service, which is never removed.
 func (r *Container) IsSpentTask(s Status) bool {
 	hasData := slices.ContainsFunc(r.Mounts, func(m Mount) bool { return m.Anonymous })
-	// A container inherits labels from an image that was committed from a task, so the name must agree.
-	isTask := strings.TrimPrefix(r.Name, "/") == r.Config.Labels["com.docker.swarm.task.name"]
-	return isTask && !s.Running && !hasData
+	return r.IsTask() && !s.Running && !hasData
 }
 
 // IsBuildStep reports whether the container runs a step of a build.
@@ -112,7 +113,7 @@ func (r *Container) RunsBuildStep() bool {
 
 // Builds reports whether the container builds images: it runs a step, or BuildKit for 'docker buildx create'.
 func (r *Container) Builds() bool {
-	return r.RunsBuildStep() || strings.HasPrefix(r.Name, "buildx_buildkit_") && r.Config.Labels["com.docker.swarm.task.id"] == ""
+	return r.RunsBuildStep() || strings.HasPrefix(r.Name, "buildx_buildkit_") && !r.IsTask()
 }
 
 // State returns the state as the API names it.
