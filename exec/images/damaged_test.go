@@ -136,7 +136,7 @@ func TestSweep_KeepsAnImageThatCannotBeReadForAMoment(t *testing.T) {
 	if err = errors.Join(os.Rename(manifest, aside), os.Mkdir(manifest, 0o700)); err != nil {
 		t.Fatal(err)
 	}
-	if err = n.CanSweep(); err == nil || !strings.Contains(err.Error(), string(rec.ID())) {
+	if err = n.CanSweep(); err == nil || !strings.Contains(err.Error(), rec.ID()) {
 		t.Errorf("got %v, want an error that names the image", err)
 	}
 	_, err = n.Sweep()
