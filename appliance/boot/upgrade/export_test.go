@@ -2,9 +2,9 @@ package upgrade
 
 // The unexported functions that tests call.
 var (
-	CopyNodeFile  = copyNodeFile
-	DropPartition = dropPartition
-	ParseCmdline  = parseCmdline
-	Disks         = disks
-	Partition     = partition
+	CopyConfiguration = Installation.copyConfiguration
+	DropPartition     = dropPartition
+	ParseCmdline      = parseCmdline
+	Disks             = disks
+	Partition         = partition
 )

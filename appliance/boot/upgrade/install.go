@@ -295,16 +295,20 @@ func (i Installation) configure(ctx context.Context, disk string) error {
 		}
 		device, err = partition(disk, configName)
 	}
-	return mounted(device, i.Mount, func() error { return copyNodeFile(i.NodeFile, i.Beside, i.Mount) })
+	return mounted(device, i.Mount, i.copyConfiguration)
+}
+
+func (i Installation) copyConfiguration() error {
+	if _, err := os.Stat(i.NodeFile); errors.Is(err, os.ErrNotExist) {
+		return copyDir(i.Beside, i.Mount) // the machine runs with the defaults, and so will the installed system
+	}
+	return copyNodeFile(i.NodeFile, i.Beside, i.Mount)
 }
 
 // copyNodeFile copies the node file and the files in the directory beside to a directory.
 func copyNodeFile(nodeFile, beside, to string) error {
 	if err := copyDir(beside, to); err != nil {
 		return err
-	}
-	if _, err := os.Stat(nodeFile); errors.Is(err, os.ErrNotExist) {
-		return nil // the machine runs with the defaults, and so will the installed system
 	}
 	return copyFile(nodeFile, filepath.Join(to, "swarm.yaml")) // last: beside may have an older one
 }

@@ -180,15 +180,15 @@ func TestDisks_AreToldByWhatTheirOwnerKnows(t *testing.T) {
 	}
 }
 
-func TestCopyNodeFile_AcceptsAMachineThatHasNone(t *testing.T) {
+func TestInstallation_AcceptsAMachineThatHasNone(t *testing.T) {
 	from, to := t.TempDir(), t.TempDir()
 	if err := os.Symlink(from+"/missing", from+"/swarm.yaml"); err != nil {
 		t.Fatal(err)
 	}
-	if err := upgrade.CopyNodeFile(from+"/swarm.yaml", from+"/skep", to); err != nil {
+	if err := upgrade.CopyConfiguration(upgrade.Installation{NodeFile: from + "/swarm.yaml", Beside: from + "/skep", Mount: to}); err != nil {
 		t.Error(err)
 	}
-	if err := upgrade.CopyNodeFile(from, from+"/skep", to); err == nil {
+	if err := upgrade.CopyConfiguration(upgrade.Installation{NodeFile: from, Beside: from + "/skep", Mount: to}); err == nil {
 		t.Error("a node file that cannot be read is left out")
 	}
 }
