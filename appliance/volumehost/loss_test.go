@@ -34,7 +34,7 @@ func TestLoss_ThatCannotBeReadDoesNotCountAsNone(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := new(history).pinBeforeLoss(held, moment{}, 3, false); err == nil {
-		t.Error("a round goes on as if no state were pinned")
+		t.Error("the sync ignored the read error and may delete a pinned state")
 	}
 	if err := dropStates(t.Context(), held, func([]earlier) []int64 { return nil }); err == nil {
 		t.Error("states are deleted as if none were pinned")

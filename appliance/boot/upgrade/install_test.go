@@ -180,7 +180,7 @@ func TestDisks_AreToldByWhatTheirOwnerKnows(t *testing.T) {
 	}
 }
 
-func TestInstallation_AcceptsAMachineThatHasNone(t *testing.T) {
+func TestInstallation_AcceptsAMissingNodeFile(t *testing.T) {
 	from, to := t.TempDir(), t.TempDir()
 	if err := os.Symlink(from+"/missing", from+"/swarm.yaml"); err != nil {
 		t.Fatal(err)
