@@ -28,8 +28,7 @@ func (s *Store) detach() (freed int64, files []func() error, err error) {
 	defer s.write.Unlock()
 	live, unknown := s.live(s.state.Load())
 	if unknown != nil {
-		// The pull or removal that sweeps has done its own job.
-		s.log.Warn("cannot remove unused image data", "err", unknown)
+		// live has logged it, and the pull or removal that sweeps has done its own job.
 		return freed, nil, nil
 	}
 	var errs []error
@@ -78,9 +77,11 @@ func (s *Store) live(st *catalog.Catalog) (map[digest.Digest]bool, error) {
 		}
 		img, err := s.Read(rec)
 		if err != nil && len(s.config.InUse(rec.ID())) > 0 {
+			s.log.Warn("an image in use is damaged; no image data will be removed until it is pulled again", "image", rec.ID(), "err", err)
 			return nil, fmt.Errorf("image %s is in use and damaged, and no image data is removed until it is pulled again: %w", rec.ID(), err)
 		}
 		if _, isUnreadable := errors.AsType[*fs.PathError](err); isUnreadable {
+			s.log.Warn("cannot read an image; no image data will be removed until it can be read or is removed", "image", rec.ID(), "err", err)
 			return nil, fmt.Errorf("image %s cannot be read, and no image data is removed until it can be read or is removed: %w", rec.ID(), err)
 		}
 		if err != nil {
