@@ -87,6 +87,10 @@ func releases() []release {
 			commit: "9198955f",
 			reads:  []string{"stack history shelf", "stack history --format json shelf", "service inspect shelf_web private"},
 		},
+		{
+			commit: "2aa25aa3",
+			reads:  []string{"timeline --kind release,backup", "timeline --kind release,backup --format json"},
+		},
 	}
 }
 
