@@ -12,7 +12,7 @@ import (
 
 const (
 	// PreviousRelease is the commit of the newest release.
-	PreviousRelease = "9198955f"
+	PreviousRelease = "2aa25aa3"
 	// LowerLevelRelease is the commit of the newest release whose format level is lower than this version's.
 	LowerLevelRelease = "af6d227d"
 )

@@ -9,6 +9,8 @@ import (
 	"os/exec"
 	"path"
 	"path/filepath"
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -22,7 +24,8 @@ import (
 const scriptDifferences = "testdata/released/scripts.txt"
 
 // TestReleasedScripts runs the last release's own scripts against today's binary. Without -all-releases it runs only
-// those that no test of today covers line by line, and no script that .ci/nightly-only lists.
+// those that no test of today covers line by line. It then also leaves out the scripts that .ci/nightly-only lists, and
+// those for which it would have to build a further release.
 func TestReleasedScripts(t *testing.T) {
 	t.Parallel()
 	binary, docker := nodeBinary(t), dockerCLI(t)
@@ -40,7 +43,7 @@ func TestReleasedScripts(t *testing.T) {
 		for name, text := range released {
 			today, _ := os.ReadFile(filepath.Join("testdata", name)) // a script that was deleted covers nothing
 			isSlow := strings.Contains(slow, "Scripts/"+strings.TrimSuffix(path.Base(name), ".txtar")+"\n")
-			isLeftOut := !*allReleases && (isSlow || hasAllLines(string(today), text))
+			isLeftOut := !*allReleases && (isSlow || hasAllLines(string(today), text) || startsOtherRelease(text, string(today)))
 			if path.Dir(name) != group || isLeftOut {
 				continue
 			}
@@ -62,9 +65,7 @@ func TestReleasedScripts(t *testing.T) {
 // releasedScripts returns the scripts of the last release, by their paths below testdata.
 func releasedScripts(t *testing.T) map[string]string {
 	t.Helper()
-	// Version 1.1.0 has its scripts in appliance/testdata. Later versions have them where this file is.
 	git := exec.CommandContext(t.Context(), "git", "archive", nodetest.PreviousRelease, "testdata")
-	git.Dir = "../.."
 	archive, err := git.Output()
 	if err != nil {
 		needs.Missing(t, "the checkout lacks the released commit %s: git fetch --unshallow", nodetest.PreviousRelease)
@@ -83,6 +84,15 @@ func releasedScripts(t *testing.T) map[string]string {
 			scripts[strings.TrimPrefix(header.Name, "testdata/")] = string(text)
 		}
 	}
+}
+
+var releasedCommand = regexp.MustCompile(`(?m)^released \w+ `)
+
+// startsOtherRelease reports whether a released script starts nodes of a release that today's script does not start.
+func startsOtherRelease(released, today string) bool {
+	return slices.ContainsFunc(releasedCommand.FindAllString(released, -1), func(command string) bool {
+		return !strings.Contains(today, command)
+	})
 }
 
 // hasAllLines reports whether text has the lines of part in the same order, apart from comments.

@@ -28,8 +28,8 @@ var onNodes = (&walktest.Suite{Steps: 100, ProjectSteps: 100, Parallel: true, Ma
 var (
 	withSites    = flag.Bool("sites", true, "take the steps about sites, too")
 	withUpgrades = flag.Bool("upgrades", true, "begin the walk of a seed with the previous release")
-	// The default has a lower format level, so that a walk also takes steps before and after the level is raised.
-	upgradeFrom = flag.String("from", nodetest.LowerLevelRelease, "the commit of the release that a walk upgrades")
+	// The default creates swarms below this version's format level, so a walk takes steps before and after it is raised.
+	upgradeFrom = flag.String("from", nodetest.PreviousRelease, "the commit of the release that a walk upgrades")
 )
 
 func TestWalk_OnRealNodes(t *testing.T) {
