@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"sync/atomic"
+	"syscall"
 )
 
 // Endpoint is an address on which the API is served.
@@ -74,13 +76,23 @@ func listen(ctx context.Context, e Endpoint, c ListenConfig) (net.Listener, erro
 type identifiedConn struct {
 	net.Conn
 	peer Principal
+	// wasReset is set once a read has shown that the peer closed the connection with unread data.
+	wasReset atomic.Bool
+}
+
+func (v *identifiedConn) Read(b []byte) (int, error) {
+	n, err := v.Conn.Read(b)
+	if errors.Is(err, syscall.ECONNRESET) {
+		v.wasReset.Store(true)
+	}
+	return n, err
 }
 
 // NetConn returns the connection below, as that of TLS does.
-func (v identifiedConn) NetConn() net.Conn { return v.Conn }
+func (v *identifiedConn) NetConn() net.Conn { return v.Conn }
 
 // CloseWrite closes the sending side of the connection.
-func (v identifiedConn) CloseWrite() error {
+func (v *identifiedConn) CloseWrite() error {
 	if c, ok := v.Conn.(interface{ CloseWrite() error }); ok {
 		return c.CloseWrite()
 	}

@@ -21,3 +21,6 @@ func inheritUnix(*os.File, string, map[uint32]Role) (net.Listener, error) {
 }
 
 func listenVsock(string) (net.Listener, error) { return nil, errNeedsLinux }
+
+// awaitReceipt shows no loss: nodes run only on Linux.
+func awaitReceipt(context.Context, net.Conn) error { return nil }

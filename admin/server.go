@@ -92,8 +92,8 @@ func (s *Server) identify(w http.ResponseWriter, r *http.Request) {
 }
 
 func connContext(ctx context.Context, c net.Conn) context.Context {
-	if v, ok := c.(identifiedConn); ok {
-		return WithPrincipal(ctx, v.peer)
+	if v, ok := c.(*identifiedConn); ok {
+		return WithPrincipal(context.WithValue(ctx, connKey{}, c), v.peer)
 	}
 	if secured, ok := c.(*tls.Conn); ok {
 		return withConn(ctx, secured)

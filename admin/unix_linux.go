@@ -130,7 +130,7 @@ func (l *unixListener) Accept() (net.Conn, error) {
 			_ = c.Close() // it is gone, or its credentials cannot be read
 			continue
 		}
-		return identifiedConn{c, peer}, nil
+		return &identifiedConn{Conn: c, peer: peer}, nil
 	}
 }
 

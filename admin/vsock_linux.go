@@ -31,7 +31,7 @@ func (l vsockListener) Accept() (net.Conn, error) {
 			return nil, err
 		}
 		if peer, ok := vsockPeer(c.RemoteAddr()); ok {
-			return identifiedConn{c, peer}, nil
+			return &identifiedConn{Conn: c, peer: peer}, nil
 		}
 		_ = c.Close()
 	}

@@ -45,7 +45,6 @@ func (n *node) newAPI() (*engine.API, error) {
 		Reports:          n.diagnosis.reports.All,
 		Memory:           &n.diagnosis.reports.Memory,
 		OwnKey:           func() seal.Secret { return n.member.keys.UnlockKey() },
-		UnfetchedKey:     &n.diagnosis.unfetchedKey,
 		NeverOlder:       n.machine.nextBoot.Levels.NeverOlder(),
 		Readdress:        n.member.membership.Readdress,
 		ReadCompose:      mounts.ReadObjects,

@@ -10,7 +10,6 @@ import (
 	"slices"
 	"time"
 
-	"skep/admin/engine/swarmapi"
 	"skep/admin/problems"
 	"skep/appliance/boot/upgrade"
 	"skep/appliance/hostos"
@@ -42,11 +41,10 @@ type diagnosis struct {
 	logger    *slog.Logger
 
 	// files has the problems that are found by reading the disks.
-	files        status.LastKnown[problems.Machine]
-	stopped      status.LastKnown[[]problems.StoppedContainer]
-	bypass       openports.Bypass
-	clocks       status.ClockOffsets
-	unfetchedKey swarmapi.UnfetchedKey
+	files   status.LastKnown[problems.Machine]
+	stopped status.LastKnown[[]problems.StoppedContainer]
+	bypass  openports.Bypass
+	clocks  status.ClockOffsets
 	// reporter sends the node's problems to the leader, through reports.
 	reporter *status.Reporter
 	reports  *status.Exchange
@@ -80,7 +78,7 @@ func (d *diagnosis) facts() problems.Machine {
 	m.OtherSwarms = d.member.membership.OtherSwarms()
 	m.RelayedManagers = d.network.Plane.RelayedManagers()
 	m.SlowWrite = d.member.membership.SlowDisk()
-	m.UnfetchedKey = d.unfetchedKey.Is(d.member.keys.State().KEKVersion)
+	m.RecoveryAdvice = d.member.membership.Recovery().Advice()
 	m.Certificate = certificateOf(d.member.keys.State())
 	return m
 }

@@ -6,12 +6,17 @@ import (
 	"encoding/pem"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 )
 
 // minRootLeft is how long a certificate must still be valid to become a swarm's
 // root.
 const minRootLeft = 365 * 24 * time.Hour
+
+// MaxRetired limits the former roots that a swarm remembers. A manager's chain has a cross-signed certificate for each,
+// and must fit into a TLS handshake and into [maxPEM].
+const MaxRetired = 250
 
 // CheckSuccessor returns an error if a root cannot follow another. The texts are
 // Docker's.
@@ -81,6 +86,40 @@ func CheckCross(crossPEM []byte, root, old *x509.Certificate) error {
 		return fmt.Errorf("check cross-signed root: %w", err)
 	}
 	return nil
+}
+
+// issuersOfLeaf follows the cross-signed roots of a chain from one of the trusted roots, and returns the CAs that may
+// have issued the leaf. Each certificate in the chain is signed by the next one.
+//
+// x509 could build that path, but all roots have the same name. It would try every pair, and give up after about a
+// dozen rotations.
+func issuersOfLeaf(chain, roots []*x509.Certificate, now time.Time) ([]*x509.Certificate, error) {
+	if len(chain) > MaxRetired+chainExtras {
+		return nil, fmt.Errorf("the chain has %d certificates, and the limit is %d", len(chain), MaxRetired+chainExtras)
+	}
+	top := slices.IndexFunc(chain, func(c *x509.Certificate) bool {
+		return slices.ContainsFunc(roots, func(root *x509.Certificate) bool { return c.CheckSignatureFrom(root) == nil })
+	})
+	issuers := roots
+	for i := top; i > 0; i-- {
+		opts := x509.VerifyOptions{Roots: poolOf(issuers), CurrentTime: now, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}}
+		if _, err := chain[i].Verify(opts); err != nil {
+			return nil, err
+		}
+		issuers = chain[i : i+1]
+	}
+	return issuers, nil
+}
+
+// chainExtras is enough for the rest of a chain: the leaf, the roots of a rotation, and the proof of the next key.
+const chainExtras = 8
+
+func poolOf(certs []*x509.Certificate) *x509.CertPool {
+	pool := x509.NewCertPool()
+	for _, c := range certs {
+		pool.AddCert(c)
+	}
+	return pool
 }
 
 // Issuer returns the subject and public key of the CA that issued the leaf of a

@@ -148,19 +148,13 @@ func Verify(chain, roots []*x509.Certificate, now time.Time) (Node, error) {
 	if err != nil {
 		return Node{}, fmt.Errorf("verify certificate: %w", err)
 	}
-	opts := x509.VerifyOptions{
-		Roots: x509.NewCertPool(), Intermediates: x509.NewCertPool(), CurrentTime: now,
-		DNSName: n.Role, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
+	issuers, err := issuersOfLeaf(chain, roots, now)
+	if err == nil {
+		_, err = leaf.Verify(x509.VerifyOptions{
+			Roots: poolOf(issuers), CurrentTime: now, DNSName: n.Role, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
+		})
 	}
-	for _, c := range roots {
-		opts.Roots.AddCert(c)
-	}
-	for _, c := range chain[1:] {
-		if !slices.ContainsFunc(roots, c.Equal) { // or its signature is checked twice
-			opts.Intermediates.AddCert(c)
-		}
-	}
-	if _, err := leaf.Verify(opts); err != nil {
+	if err != nil {
 		if e, ok := errors.AsType[x509.CertificateInvalidError](err); ok && e.Reason == x509.Expired {
 			err = &ClockError{NotBefore: e.Cert.NotBefore, NotAfter: e.Cert.NotAfter, Now: now}
 		}

@@ -16,19 +16,33 @@ import (
 // NewRequest creates a key and the request for its certificate. The key is secret
 // and never leaves the node.
 func NewRequest() (csrPEM, keyPEM []byte, err error) {
+	if keyPEM, err = NewKey(); err != nil {
+		return nil, nil, err
+	}
+	csrPEM, err = RequestFor(keyPEM)
+	return csrPEM, keyPEM, err
+}
+
+// NewKey creates the private key of a node's certificate, in PEM.
+func NewKey() ([]byte, error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
-		return nil, nil, fmt.Errorf("create certificate request: %w", err)
+		return nil, fmt.Errorf("create private key: %w", err)
+	}
+	return encodeKey(key)
+}
+
+// RequestFor creates the request for a key's certificate.
+func RequestFor(keyPEM []byte) (csrPEM []byte, err error) {
+	key, err := ParseKey(keyPEM)
+	if err != nil {
+		return nil, fmt.Errorf("create certificate request: %w", err)
 	}
 	der, err := x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{}, key)
 	if err != nil {
-		return nil, nil, fmt.Errorf("create certificate request: %w", err)
+		return nil, fmt.Errorf("create certificate request: %w", err)
 	}
-	keyPEM, err = encodeKey(key)
-	if err != nil {
-		return nil, nil, fmt.Errorf("create certificate request: %w", err)
-	}
-	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE REQUEST", Bytes: der}), keyPEM, nil
+	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE REQUEST", Bytes: der}), nil
 }
 
 // Request returns a request to another CA to sign this root's key.

@@ -17,6 +17,7 @@ type Tx struct {
 	changes []pending
 	at      map[Key]int // in changes
 	expects []expectation
+	barrier bool
 }
 
 type pending struct {
@@ -72,8 +73,12 @@ func (tx *Tx) Depart() {
 // Len returns the number of objects that would change.
 func (tx *Tx) Len() int { return len(tx.changes) }
 
-// Empty reports whether nothing would change.
-func (tx *Tx) Empty() bool { return len(tx.changes) == 0 }
+// Barrier makes the transaction go through the log even if it changes nothing. Once it is applied, so are all changes
+// that the leader had accepted before, also those whose proposers have timed out.
+func (tx *Tx) Barrier() { tx.barrier = true }
+
+// Empty reports whether there is nothing to propose.
+func (tx *Tx) Empty() bool { return len(tx.changes) == 0 && !tx.barrier }
 
 // add merges changes of the same object.
 func (tx *Tx) add(now op, o object.Object) {

@@ -16,6 +16,10 @@ type SwarmState struct {
 	Autolock   *bool          `json:",omitempty"`
 	Managers   []SwarmManager `json:",omitempty"`
 	CARotation *CARotation    `json:",omitempty"`
+	// AwaitsKey is set while autolock is on, but has no effect because the swarm has no key yet.
+	AwaitsKey bool `json:",omitempty"`
+	// NeedOldKey has the managers that the current unlock key does not open yet.
+	NeedOldKey []AwaitedNode `json:",omitempty"`
 }
 
 // SwarmManager is a manager as the leader sees it.
@@ -35,7 +39,7 @@ type CARotation struct {
 	WaitingFor []AwaitedNode
 }
 
-// AwaitedNode is a node that a CA rotation waits for.
+// AwaitedNode is a node that has not caught up with a rotation.
 type AwaitedNode struct {
 	ID       string
 	Hostname string
@@ -44,6 +48,13 @@ type AwaitedNode struct {
 // JoinToken is the token with which a node joins as a worker or as a manager.
 type JoinToken struct {
 	Token string
+}
+
+// RotatedKey is the response to a rotation of the unlock key.
+type RotatedKey struct {
+	UnlockKey string
+	// NeedOldKey has the managers that this key does not open yet, usually because they are down.
+	NeedOldKey []AwaitedNode
 }
 
 // SwarmUnlocked is the response to a correct unlock key.

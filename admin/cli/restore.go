@@ -207,7 +207,7 @@ func describeRestore(s backup.Summary) string {
 		text = fmt.Sprintf("Restore test: this node acts as %s, with the labels of all nodes. Nothing outside this node is changed.\n", replaced)
 	}
 	if s.Autolock {
-		text += "Autolock is on: after a restart this node needs the key that 'skep swarm unlock-key' prints.\n"
+		text += "Autolock is on: run 'skep swarm unlock-key' and store the key. From then on, this node needs it after a restart.\n"
 	}
 	return text
 }

@@ -113,7 +113,13 @@ func extend(root *cobra.Command, docker command.Cli) {
 	refuseSwapUpdates(find(root, "service update"))
 	refuseHiddenTokens(find(root, "swarm join-token"), docker)
 	extendUnlock(find(root, "swarm unlock"), docker)
+	extendUnlockKey(find(root, "swarm unlock-key"), docker)
+	sendOwnKey(find(root, "swarm init"), docker)
+	sendOwnKey(find(root, "swarm update"), docker)
 	nameAwaitedNodes(find(root, "swarm ca"), docker)
+	for _, name := range []string{"swarm ca", "swarm init", "swarm update"} {
+		limitPEMFiles(find(root, name))
+	}
 	obeyNoResolve(find(root, "service update"), docker)
 	addWholeDisk(find(root, "system df"), docker)
 	keepContextKeys(find(root, "context update"), docker)

@@ -177,7 +177,7 @@ func sendUnlockKey(ctx context.Context, c client.APIClient, swarmID, key string)
 	case isWrongKey && !wasLocked:
 		return "", errOtherKey
 	case isWrongKey:
-		return "", fmt.Errorf("%w (after a key rotation, a manager needs the new key, or the previous key if it was down at the time)", err)
+		return "", err
 	case mayBeOlder && wasLocked:
 		_, err = c.SwarmUnlock(ctx, client.SwarmUnlockOptions{Key: key})
 		return "unlocked", err

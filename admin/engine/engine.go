@@ -72,8 +72,6 @@ type Config struct {
 	NetworksPrepared func() bool
 	// OwnKey returns the unlock key that this node would need at its next start, if any. It may be nil.
 	OwnKey func() seal.Secret
-	// UnfetchedKey records a rotated unlock key for the node's problems. It may be nil.
-	UnfetchedKey *swarmapi.UnfetchedKey
 	// NeverOlder is set if this node has begun with its present format level.
 	NeverOlder bool
 	// Machine returns the problems of this machine. It may be nil.

@@ -42,7 +42,7 @@ func certificate(f Facts) []Problem {
 			WithHint(setClock + "on every node; this node then renews its certificate")}
 	case f.Now.After(leaf.NotAfter):
 		return []Problem{New(CertificateEnded, "", day(leaf.NotAfter)).WithSince(leaf.NotAfter).
-			WithDetails("if the time really is " + day(f.Now) + ": " + afterExpiry(leaf, f.Now)).
+			WithDetails("if the time really is " + day(f.Now) + ": " + afterExpiry(leaf, f.Now, f.Machine.RecoveryAdvice)).
 			WithHint(setClock + "if the clock is wrong")}
 	case f.Now.After(overdue):
 		return []Problem{New(CertificateOverdue, "", day(leaf.NotAfter)).WithSince(overdue).
@@ -54,12 +54,12 @@ func certificate(f Facts) []Problem {
 func day(t time.Time) string { return t.UTC().Format("2006-01-02 15:04 UTC") }
 
 // afterExpiry says what to do about a certificate that has ended by a clock that is right.
-func afterExpiry(leaf *x509.Certificate, now time.Time) string {
+func afterExpiry(leaf *x509.Certificate, now time.Time, recovery string) string {
 	if !now.After(leaf.NotAfter.Add(pki.Grace)) {
 		return "start the managers: the node renews its certificate once they have a leader"
 	}
-	if n, err := pki.Subject(leaf); err == nil && n.Role == pki.Manager {
-		return "if there is no leader, recover the swarm with 'skep swarm init --force-new-cluster' on one manager, then join the others again"
+	if recovery != "" {
+		return "the managers can no longer elect a leader, so they count as gone, and must join again after a recovery; " + recovery
 	}
 	return "join this node to the swarm again once there is a leader; its volumes are kept"
 }

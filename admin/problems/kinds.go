@@ -35,6 +35,7 @@ const (
 	NodeRemoved          Kind = "node-removed"
 	NodeLocked           Kind = "node-locked"
 	RotatedKeyUnfetched  Kind = "rotated-key-unfetched"
+	OldUnlockKey         Kind = "old-unlock-key"
 	NotJoined            Kind = "not-joined"
 	MembershipError      Kind = "membership-error"
 	NodeIsolated         Kind = "node-isolated"

@@ -85,6 +85,10 @@ type Facts struct {
 	Level object.Format
 	// AwaitsUnlockKey is set while autolock is on and nobody has fetched its key.
 	AwaitsUnlockKey bool
+	// PendingKey is set while nobody has fetched a rotated unlock key.
+	PendingKey bool
+	// NeedOldKey has the managers that have missed a change of the unlock key.
+	NeedOldKey []swarm.Node
 	// Exposed names the nodes that get containers' traffic in the clear at a public address.
 	Exposed []string
 	// Overlays are the swarm's networks. Routed has the names of the nodes with a route to each subnet.
@@ -189,8 +193,8 @@ type Machine struct {
 	Gossip string
 	// Foreign is the address at which the managers see the node, if the machine does not have it.
 	Foreign netip.Addr
-	// UnfetchedKey is set if this manager has rotated the unlock key, and nobody has fetched the new one.
-	UnfetchedKey bool
+	// RecoveryAdvice says, on a manager without a leader, where to recover the swarm if its majority is lost.
+	RecoveryAdvice string
 }
 
 // Pull is an image that could not be pulled, and why.
@@ -220,7 +224,7 @@ func checks() []check {
 		{find: rehearsal, brief: true},
 		{find: leader},
 		{find: unprotected, brief: true},
-		{find: unfetchedKey, brief: true, own: true},
+		{find: unfetchedKey, brief: true},
 		{find: address, brief: true, own: true},
 		{find: alone, brief: true, own: true},
 		{find: lostManagers, own: true},
@@ -254,6 +258,7 @@ func checks() []check {
 		{find: fallbacks, own: true},
 		{find: dockerMounts, own: true},
 		{find: nodes},
+		{find: oldKeys},
 		{find: otherSwarms},
 		{find: belowLevel},
 		{find: floating},

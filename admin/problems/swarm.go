@@ -85,8 +85,10 @@ func leader(f Facts) []Problem {
 	}
 	if len(others) > 0 {
 		p = p.WithDetails("if the other managers have new addresses: skep swarm readdress --manager ADDRESS")
-		p.Hint = fmt.Sprintf("on %s: %s; if most managers are gone permanently, continue with this one alone: skep swarm init --force-new-cluster",
-			strings.Join(others, ", "), startNode)
+		p.Hint = fmt.Sprintf("on %s: %s", strings.Join(others, ", "), startNode)
+		if advice := f.Machine.RecoveryAdvice; advice != "" {
+			p.Hint += "; " + advice
+		}
 	}
 	return []Problem{p}
 }
@@ -261,8 +263,16 @@ func unprotected(f Facts) []Problem {
 }
 
 func unfetchedKey(f Facts) []Problem {
-	if !f.Machine.UnfetchedKey {
+	if !f.PendingKey {
 		return nil
 	}
-	return []Problem{New(RotatedKeyUnfetched, "").WithHint("skep swarm unlock-key  # store it safely: each manager needs it at its next start")}
+	return []Problem{New(RotatedKeyUnfetched, "").WithHint("skep swarm unlock-key  # store it safely: from then on, the previous key no longer works")}
+}
+
+func oldKeys(f Facts) (all []Problem) {
+	for _, n := range f.NeedOldKey {
+		all = append(all, New(OldUnlockKey, name(n)).OnNode(name(n)).
+			WithHint(fmt.Sprintf("on %s: skep swarm unlock  # with the previous key; keep that key until this problem is gone", name(n))))
+	}
+	return all
 }

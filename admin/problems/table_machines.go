@@ -125,9 +125,14 @@ var machineGroups = []group{
 			Meaning:  "The node was removed from its swarm.",
 		},
 		{
-			Kind: RotatedKeyUnfetched, Severity: Warning, Subject: OfNode,
-			Sentence: "nobody has fetched the new unlock key, and the old one no longer unlocks the managers",
-			Meaning:  "The [unlock key](access.md#unlock-a-node) was rotated through Docker's API on this manager. Fetch it before the managers restart.",
+			Kind: RotatedKeyUnfetched, Severity: Warning, Subject: OfSwarm,
+			Sentence: "the rotation of the unlock key is unfinished: nobody has fetched the new key, so the previous one still unlocks the managers",
+			Meaning:  "No response has delivered the new [unlock key](curl.md#rotate-the-unlock-key). Fetch it to finish the rotation.",
+		},
+		{
+			Kind: OldUnlockKey, Severity: Warning, Subject: OfNode,
+			Sentence: "manager {} has missed a change of the unlock key, and still needs the previous key",
+			Meaning:  "The manager was down or could not write to its disk when the [unlock key](curl.md#rotate-the-unlock-key) changed.",
 		},
 		{
 			Kind: NodeLocked, Severity: Critical, Subject: OfNode,

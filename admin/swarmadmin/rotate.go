@@ -2,11 +2,16 @@ package swarmadmin
 
 import (
 	"net/http"
+	"net/url"
 	"strings"
 
 	"github.com/moby/moby/api/types/swarm"
 
+	"skep/admin/api"
 	"skep/admin/engine/httpapi"
+	"skep/pki/identity"
+	"skep/store"
+	"skep/store/unlockkey"
 )
 
 func (h handlers) rotateToken(role swarm.NodeRole) httpapi.Handler {
@@ -19,12 +24,37 @@ func (h handlers) rotateToken(role swarm.NodeRole) httpapi.Handler {
 	}
 }
 
+// rotateUnlockKey changes to the key in the body, or to a new one if the request has no body.
 func (h handlers) rotateUnlockKey(w http.ResponseWriter, r *http.Request) error {
-	key, err := h.cluster.RotateUnlockKey(r.Context())
+	body, err := readBody(r)
 	if err != nil {
 		return err
 	}
-	return writeKey(w, r, key)
+	write := func(s *store.Snapshot) error {
+		key := identity.FormatUnlockKey(s.Cluster().UnlockKey)
+		lagging := awaited(unlockkey.NeedOldKey(s))
+		for _, n := range lagging { // for a response that is the bare key
+			w.Header().Add("Skep-Need-Old-Key", url.PathEscape(n.Hostname))
+		}
+		return writeSecret(w, r, key, api.RotatedKey{UnlockKey: key, NeedOldKey: lagging})
+	}
+	// That is what curl sends for a key file that is empty or missing. Its user would not save the key of the response.
+	isEmptyFile := r.Header.Get("Content-Length") == "0" && r.Header.Get("Content-Type") == "application/x-www-form-urlencoded"
+	if isEmpty(body) && !isEmptyFile {
+		if err := h.cluster.BeginKeyRotation(r.Context()); err != nil {
+			return err
+		}
+		return h.cluster.SendUnlockKey(w, r, withAutolock(write))
+	}
+	key, err := parseKey(body)
+	if err != nil {
+		return err
+	}
+	s, err := h.cluster.RotateTo(r.Context(), key)
+	if err != nil {
+		return err
+	}
+	return write(s)
 }
 
 func (h handlers) rotateCA(w http.ResponseWriter, r *http.Request) error {
@@ -39,15 +69,20 @@ func (h handlers) rotateCA(w http.ResponseWriter, r *http.Request) error {
 	return httpapi.WriteJSON(w, http.StatusOK, rotationOf(s, c))
 }
 
-// withoutInput refuses a request with a body, whose sender expects it to have an effect. It allows {}, which some HTTP
-// clients send with every POST.
+// isEmpty also accepts {}, which some HTTP clients send with every POST.
+func isEmpty(body []byte) bool {
+	text := strings.TrimSpace(string(body))
+	return text == "" || text == "{}"
+}
+
+// withoutInput refuses a request with a body, whose sender expects it to have an effect.
 func withoutInput(next httpapi.Handler) httpapi.Handler {
 	return func(w http.ResponseWriter, r *http.Request) error {
 		body, err := readBody(r)
 		if err != nil {
 			return err
 		}
-		if text := strings.TrimSpace(string(body)); text != "" && text != "{}" {
+		if !isEmpty(body) {
 			return httpapi.Invalid("this route takes no body, so nothing was rotated: to change settings, use POST /swarm/update")
 		}
 		return next(w, r)

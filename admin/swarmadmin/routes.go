@@ -26,9 +26,10 @@ func Routes(rt *httpapi.Router, cluster *swarmapi.ClusterAPI) []admin.Route {
 		rt.Write(admin.Admin, "GET /skep/swarm/tokens/worker", h.token(swarm.NodeRoleWorker)),
 		rt.Write(admin.Admin, "GET /skep/swarm/tokens/manager", h.token(swarm.NodeRoleManager)),
 		rt.Write(admin.Admin, "GET /skep/swarm/unlock-key", h.unlockKey),
+		rt.Write(admin.Admin, "GET /skep/swarm/unlock-key/local", h.localKey),
 		rt.Write(admin.Admin, "POST /skep/swarm/rotate/worker-token", withoutInput(h.rotateToken(swarm.NodeRoleWorker))),
 		rt.Write(admin.Admin, "POST /skep/swarm/rotate/manager-token", withoutInput(h.rotateToken(swarm.NodeRoleManager))),
-		rt.Write(admin.Admin, "POST /skep/swarm/rotate/unlock-key", withoutInput(h.rotateUnlockKey)),
+		rt.Write(admin.Admin, "POST /skep/swarm/rotate/unlock-key", h.rotateUnlockKey),
 		rt.Write(admin.Admin, "POST /skep/swarm/rotate/ca", withoutInput(h.rotateCA)),
 	}
 }

@@ -15,6 +15,7 @@ import (
 	"skep/admin/engine/swarmapi"
 	"skep/pki/identity"
 	"skep/pki/seal"
+	"skep/store"
 	"skep/store/errkind"
 )
 
@@ -29,18 +30,24 @@ func (h handlers) token(role swarm.NodeRole) httpapi.Handler {
 }
 
 func (h handlers) unlockKey(w http.ResponseWriter, r *http.Request) error {
-	key, err := h.cluster.FetchUnlockKey(r)
-	if err != nil {
-		return err
+	return h.cluster.SendUnlockKey(w, r, withAutolock(func(s *store.Snapshot) error { return writeKey(w, r, s.Cluster().UnlockKey) }))
+}
+
+// withAutolock refuses to write an empty key, which a script would save over its own.
+func withAutolock(write func(*store.Snapshot) error) func(*store.Snapshot) error {
+	return func(s *store.Snapshot) error {
+		if len(s.Cluster().UnlockKey) == 0 {
+			return swarmapi.ErrNoAutolock()
+		}
+		return write(s)
 	}
-	if len(key) == 0 { // a script would save an empty response as its key
-		return swarmapi.ErrNoAutolock()
-	}
-	// A script saves the response over its copy of the key, which may be newer than that of a manager that was down. Until
-	// such a manager has had a leader, it knows only the key that unlocked it.
-	if _, err := h.cluster.Swarm.Replica(); err != nil {
-		return errkind.Errorf(errdefs.ErrUnavailable, "this manager has had no leader since it started, and may have missed a key rotation: "+
-			"keep your saved key, and try again. 'skep swarm unlock-key' and GET /swarm/unlockkey show this manager's key even when there is no leader")
+}
+
+// localKey responds with the key of this manager's own disk, for a recovery without a quorum.
+func (h handlers) localKey(w http.ResponseWriter, r *http.Request) error {
+	key := h.cluster.DiskKey()
+	if len(key) == 0 {
+		return errkind.Errorf(errdefs.ErrConflict, "this node starts without an unlock key")
 	}
 	return writeKey(w, r, key)
 }
@@ -63,6 +70,7 @@ func writeSecret(w http.ResponseWriter, r *http.Request, asText string, asJSON a
 		return httpapi.WriteJSON(w, http.StatusOK, asJSON)
 	}
 	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
+	w.Header().Set("Content-Length", strconv.Itoa(len(asText)+1))
 	_, err := io.WriteString(w, asText+"\n")
 	return err
 }

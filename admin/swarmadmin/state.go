@@ -14,6 +14,7 @@ import (
 	"skep/store"
 	"skep/store/carotation"
 	"skep/store/object"
+	"skep/store/unlockkey"
 )
 
 // state responds with status 200 in every state, so that a script can poll it.
@@ -59,6 +60,8 @@ func (h handlers) addSwarm(ctx context.Context, state *api.SwarmState) {
 	state.Autolock = new(c.Spec.EncryptionConfig.AutoLockManagers)
 	state.Managers = managersOf(s, hasLeader)
 	state.CARotation = rotationOf(s, c)
+	state.AwaitsKey = swarmstate.AwaitsUnlockKey(c)
+	state.NeedOldKey = awaited(unlockkey.NeedOldKey(s))
 }
 
 func managersOf(s *store.Snapshot, hasLeader bool) []api.SwarmManager {
@@ -77,10 +80,15 @@ func managersOf(s *store.Snapshot, hasLeader bool) []api.SwarmManager {
 }
 
 func rotationOf(s *store.Snapshot, c *object.Cluster) *api.CARotation {
-	nodes := []api.AwaitedNode{}
-	for _, n := range carotation.Awaited(c, s.Nodes.All()) {
-		nodes = append(nodes, api.AwaitedNode{ID: n.ID, Hostname: n.Description.Hostname})
+	return &api.CARotation{InProgress: swarmstate.ClusterInfo(c).RootRotationInProgress, WaitingFor: awaited(carotation.Awaited(c, s.Nodes.All()))}
+}
+
+// awaited names nodes, sorted by host name. The list is never nil.
+func awaited(nodes []*object.Node) []api.AwaitedNode {
+	named := []api.AwaitedNode{}
+	for _, n := range nodes {
+		named = append(named, api.AwaitedNode{ID: n.ID, Hostname: n.Description.Hostname})
 	}
-	slices.SortStableFunc(nodes, func(a, b api.AwaitedNode) int { return cmp.Compare(a.Hostname, b.Hostname) })
-	return &api.CARotation{InProgress: swarmstate.ClusterInfo(c).RootRotationInProgress, WaitingFor: nodes}
+	slices.SortStableFunc(named, func(a, b api.AwaitedNode) int { return cmp.Compare(a.Hostname, b.Hostname) })
+	return named
 }

@@ -53,6 +53,10 @@ func readKey(r *http.Request) (seal.Secret, error) {
 	if err != nil {
 		return nil, err
 	}
+	return parseKey(body)
+}
+
+func parseKey(body []byte) (seal.Secret, error) {
 	key, err := identity.ParseUnlockKey(api.UnlockKeyIn(body))
 	if err != nil { // the message must not quote the body, which may be nearly the key
 		return nil, httpapi.Invalid(`the body is not an unlock key: send SWMKEY-1-... or {"UnlockKey": "SWMKEY-1-..."}, for example with curl --data-binary @FILE`)

@@ -20,9 +20,9 @@ const (
 // package's purge script (packaging/host/postremove) has the same list.
 func ownNames() []string {
 	return []string{
-		"access", "access-log", "admin-users", "audit", "audit-locked", "bin", "build", "containers", "front", "front.key", "growth", "images", "kek", "keystore",
-		"lock", "locked", "migrate", "network", "networks", "node-file", "os", "problems", "raft", "revoked", "run", "task-logs", "tasks",
-		"usage-history",
+		"access", "access-log", "admin-users", "audit", "audit-locked", "bin", "build", "containers", "front", "front.key", "growth", "images", "kek", "kek-next",
+		"keystore", "lock", "locked", "migrate", "network", "networks", "next-key", "node-file", "os", "problems", "raft", "revoked", "run",
+		"task-logs", "tasks", "usage-history",
 	}
 }
 

@@ -1,15 +1,19 @@
 package keystore
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"log/slog"
 	"time"
 
 	"skep/appliance/membership"
+	"skep/appliance/membership/managerrole"
 	"skep/pki/identity"
 	"skep/pki/seal"
 	"skep/store"
+	"skep/store/object"
+	"skep/store/unlockkey"
 )
 
 const (
@@ -36,6 +40,9 @@ type Rotation struct {
 	// Changed is called when Run starts, and after each change of the keystore's key. It may be nil.
 	Changed func()
 	Logger  *slog.Logger
+
+	// pending is the last pending key for which Run has asked the other managers for the key in effect.
+	pending seal.Secret
 }
 
 // Run applies key changes for as long as the node is in a swarm. p is the store on a manager, and nil on a worker.
@@ -43,6 +50,7 @@ type Rotation struct {
 // replaced.
 func (r *Rotation) Run(ctx context.Context, p membership.Follower, stale func(), parts ...membership.Sealed) error {
 	parts = append(parts, r.Parts...)
+	r.pending = nil
 	if r.Keys.State().StaleKey { // the last run did not finish this
 		stale()
 	}
@@ -60,7 +68,16 @@ func (r *Rotation) Run(ctx context.Context, p membership.Follower, stale func(),
 			want, retry = r.confirmedKEK(ctx, p, c.Snapshot)
 		}
 		changed, err := r.apply(ctx, want)
-		if err != nil {
+		if p != nil && changed {
+			p.ReportKeys()
+		}
+		switch {
+		case managerrole.IsDiskFull(err):
+			// The keys that opened the keystore still do, and the swarm knows which those are.
+			r.Logger.WarnContext(ctx, "could not change the key that encrypts the keystore", "err", err, "retry", resealRetry)
+			storeChanged = nil
+			retry = time.After(resealRetry)
+		case err != nil:
 			return err
 		}
 		if changed && r.Keys.State().StaleKey {
@@ -83,59 +100,96 @@ func (r *Rotation) Run(ctx context.Context, p membership.Follower, stale func(),
 }
 
 // kek is the key that encrypts the keystore, with its version in the swarm. The key is empty if the
-// keystore opens by itself.
+// keystore opens by itself. second is the swarm's pending key, which opens a locked keystore too.
 type kek struct {
-	key     seal.Secret
-	version uint64
+	key, second seal.Secret
+	version     uint64
 }
 
-// confirmedKEK returns the key that a manager's keystore should have.
+func (k kek) equal(other kek) bool {
+	return k.version == other.version && bytes.Equal(k.key, other.key) && bytes.Equal(k.second, other.second)
+}
+
+func (r *Rotation) current() kek {
+	return kek{key: r.Keys.UnlockKey(), second: r.Keys.SecondKey(), version: r.Keys.State().KEKVersion}
+}
+
+// confirmedKEK returns the keys that a manager's keystore should have.
 //
 // A replica that is catching up replays old unlock keys, which the operator may have thrown away. Locking the
 // keystore with one of them could lock the operator out. So a new key in s is not used directly: it only triggers a
-// read of the current state. If that read fails, the key is unchanged, and retry fires when it is time to read again.
+// read of the current state. If that read fails, the keys are unchanged, and retry fires when it is time to read again.
 func (r *Rotation) confirmedKEK(ctx context.Context, p membership.Follower, s *store.Snapshot) (want kek, retry <-chan time.Time) {
-	now := r.Keys.State()
-	if want = wantedKEK(s, now); want.version == now.KEKVersion {
-		return want, nil
+	now := r.current()
+	if c := s.Cluster(); c == nil || r.isSettled(c, now) {
+		return now, nil
 	}
-	current, err := p.Read(ctx)
+	s, err := p.Read(ctx)
+	if err == nil && unlockkey.Pending(s.Cluster()) && bytes.Equal(now.key, s.Cluster().UnlockKey) {
+		// The operator has unlocked this manager with the pending key, and so has received it.
+		tx := store.Begin(s)
+		unlockkey.Confirm(tx, now.key)
+		if _, err = p.Propose(ctx, tx); err == nil {
+			return now, nil // that change wakes the loop
+		}
+	}
 	if err != nil {
 		r.Logger.DebugContext(ctx, "could not confirm the unlock key", "err", err, "retry", confirmRetry)
-		return kek{version: now.KEKVersion}, time.After(confirmRetry)
+		return now, time.After(confirmRetry)
 	}
-	return wantedKEK(current, now), nil
-}
-
-// wantedKEK returns the key that a manager's keystore should have according to s. After a restart s may be older than
-// the keystore, and then the keystore's key is kept.
-func wantedKEK(s *store.Snapshot, now identity.State) kek {
 	c := s.Cluster()
-	if c == nil || c.KEKVersion <= now.KEKVersion {
-		return kek{version: now.KEKVersion}
+	if !unlockkey.Pending(c) {
+		return kek{key: c.UnlockKey, version: c.KEKVersion}, nil
 	}
-	return kek{key: c.UnlockKey, version: c.KEKVersion}
+	// The store no longer has the key that is in effect. A manager that has just joined, or has missed the previous
+	// rotation, gets it from the others.
+	want = now
+	if key, version := p.KeyOfOthers(ctx); version > now.version {
+		want = kek{key: key, version: version}
+	}
+	r.pending = c.UnlockKey
+	if len(want.key) > 0 && !bytes.Equal(want.key, c.UnlockKey) {
+		want.second = c.UnlockKey
+	}
+	return want, nil
 }
 
-// apply changes the keystore's key if its version is not the wanted one. A worker's
-// version is 0.
+// isSettled reports whether the keystore has the keys that c asks for.
+func (r *Rotation) isSettled(c *object.Cluster, now kek) bool {
+	switch {
+	case !unlockkey.Pending(c):
+		return now.equal(kek{key: c.UnlockKey, version: c.KEKVersion})
+	case len(now.key) == 0:
+		return bytes.Equal(r.pending, c.UnlockKey)
+	}
+	return bytes.Equal(now.second, c.UnlockKey) && !bytes.Equal(now.key, c.UnlockKey)
+}
+
+// apply gives the keystore the wanted keys. changed is also set if only a part of that has succeeded.
 func (r *Rotation) apply(ctx context.Context, want kek) (changed bool, err error) {
-	switch now := r.Keys.State(); {
-	case now.KEKVersion == want.version:
+	now := r.current()
+	if now.equal(want) {
 		return false, nil
+	}
+	switch {
+	case now.version == want.version && bytes.Equal(now.key, want.key):
 	case len(want.key) > 0:
 		err = r.Keys.Lock(want.key, want.version)
 	default:
 		err = r.Keys.Unlocked(want.version)
 	}
-	if err != nil {
-		return false, fmt.Errorf("change the key that encrypts the keystore: %w", err)
+	if err == nil {
+		err = r.Keys.AcceptSecondKey(want.second)
 	}
-	if r.Changed != nil {
+	if changed = !now.equal(r.current()); changed && r.Changed != nil {
 		r.Changed()
 	}
-	r.Logger.InfoContext(ctx, "changed the key that encrypts the keystore", "locked", len(want.key) > 0, "version", want.version)
-	return true, nil
+	if err != nil {
+		r.pending = nil // so that the next pass tries again
+		return changed, fmt.Errorf("change the key that encrypts the keystore: %w", err)
+	}
+	r.Logger.InfoContext(ctx, "changed the key that encrypts the keystore", "locked", len(want.key) > 0, "version", want.version, "second", want.second != nil)
+	return changed, nil
 }
 
 // reseal re-encrypts the node's files with the active DEK, and then deletes the older DEKs.

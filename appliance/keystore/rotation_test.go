@@ -21,7 +21,15 @@ import (
 type replica struct {
 	*storetest.Local
 	behind atomic.Bool
+	// others is the key of the other managers.
+	others kek
 }
+
+func (r *replica) KeyOfOthers(context.Context) (seal.Secret, uint64) {
+	return r.others.key, r.others.version
+}
+
+func (*replica) ReportKeys() {}
 
 func (r *replica) Read(context.Context) (*store.Snapshot, error) {
 	if r.behind.Load() {
@@ -121,8 +129,10 @@ func TestKeyRotation_FollowsTheStore(t *testing.T) {
 		f.expect(t, true, 7, 1)
 		f.set(t, second, 9)
 		f.expect(t, true, 9, 2)
+		f.store.behind.Store(true)
 		f.set(t, first, 8) // a member that reads its log again
 		f.expect(t, true, 9, 2)
+		f.store.behind.Store(false)
 		f.set(t, nil, 12)
 		f.expect(t, false, 12, 3)
 		f.set(t, second, 15)

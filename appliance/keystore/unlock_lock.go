@@ -25,7 +25,9 @@ const (
 	settleTimeout = 5 * time.Second
 )
 
-var errWrongKey = errkind.Errorf(errdefs.ErrUnauthenticated, "swarm could not be unlocked: invalid key provided")
+// errWrongKey names the likely cause. A locked manager cannot ask the others whether it has missed a rotation.
+var errWrongKey = errkind.Errorf(errdefs.ErrUnauthenticated, "swarm could not be unlocked: invalid key provided. "+
+	"If the key was rotated while this manager was down, it needs the previous key: 'skep status' on another manager says so")
 
 // Lock handles the unlock and leave requests of a locked node. The first request that succeeds sends the open
 // keystore to [Lock.Opened]. The node then opens its other parts, and calls [Lock.Booted].

@@ -27,7 +27,7 @@ func (s *clusterSession) newAgent() *agent.Agent {
 		File:           s.cfg.path("tasks"),
 		NetworksFile:   s.cfg.path("networks"),
 		Sealer:         s.cfg.Keys.Keyring(),
-		Executor:       s.parts.Executor,
+		Executor:       keyReporter{s.parts.Executor, s.cfg.Keys},
 		Dial:           s.dial,
 		Swarm:          s.takeSwarm,
 		Nodes:          s.takeNodes,
@@ -173,7 +173,8 @@ func (s *clusterSession) saveSwarm(received wire.Swarm) error {
 // mustRenew reports whether the leader wants the node to have another certificate.
 func (s *clusterSession) mustRenew(received wire.Swarm) bool {
 	n, err := s.credentials.subject()
-	if err != nil {
+	// A manager that has missed a rotation and then leads is refused by nobody, and so has to notice that itself.
+	if err != nil || s.credentials.isOfFormerRoot() {
 		return true
 	}
 	return n.Generation < received.Renew || (received.Role != "" && (n.Role == pki.Manager) != (received.Role == swarm.NodeRoleManager))

@@ -2,6 +2,7 @@ package membership
 
 import (
 	"context"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"sync"
@@ -12,8 +13,10 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"skep/appliance/agent"
+	"skep/appliance/manager/ca"
 	"skep/appliance/membership/managerrole"
 	"skep/appliance/wire/control"
+	"skep/pki"
 	"skep/store/errkind"
 )
 
@@ -55,6 +58,8 @@ type clusterSession struct {
 	problem watched[error]
 	// unfit is why the manager role does not begin.
 	unfit watched[error]
+	// recovery is the result of [Membership.Recovery].
+	recovery watched[*Recovery]
 
 	// accepted closes when a manager, or this node's own store, has the node as a member.
 	accepted   chan struct{}
@@ -151,6 +156,7 @@ func (s *clusterSession) run(ctx context.Context, pending *call) error {
 	g.Go(func() error { s.survey.followAnnouncements(gctx); return nil })
 	g.Go(func() error { s.survey.watchOtherSwarms(gctx); return nil })
 	g.Go(func() error { s.survey.run(gctx); return nil })
+	g.Go(func() error { s.watchRecovery(gctx); return nil })
 	g.Go(func() error { return s.awaitAcceptance(gctx, pending) })
 	g.Go(func() error {
 		select {
@@ -180,7 +186,7 @@ func (m *Membership) newClusterSession() (*clusterSession, error) {
 	s.agent = s.newAgent()
 	s.credentials = &credentials{
 		keys: m.cfg.Keys, peers: s.peers, dialer: m.dialer, agent: s.agent, link: &s.link, leading: s.leading, logger: m.cfg.Logger,
-		renewal: make(chan struct{}, 1),
+		recognise: s.recognise, renewal: make(chan struct{}, 1),
 	}
 	s.reports = &reports{
 		node: s.node, began: s.began, hosts: m.cfg.Hosts, routed: m.cfg.Routed,
@@ -202,6 +208,19 @@ func (s *clusterSession) resolve(node string) string {
 		}
 	}
 	return s.peers.addr(node)
+}
+
+// recognise is [control.Identity.Recognise].
+func (s *clusterSession) recognise(chain []*x509.Certificate) (pki.Node, bool) {
+	h := s.role.Load()
+	if h == nil {
+		return pki.Node{}, false
+	}
+	state, err := h.Member.Logged()
+	if err != nil {
+		return pki.Node{}, false // the replica is starting or stopping, and Raft connects again
+	}
+	return ca.RecogniseManager(state, chain, time.Now())
 }
 
 // markAccepted notes that the swarm has accepted the node.

@@ -138,6 +138,9 @@ func (m *Membership) force(ctx context.Context, s *clusterSession, as address.Re
 	if !s.credentials.isManager() {
 		return errkind.Errorf(errdefs.ErrUnavailable, "This node is not a swarm manager. A swarm can be recovered only from a manager's Raft data.")
 	}
+	if err := s.checkRecovery(ctx); err != nil {
+		return err
+	}
 	at, err := m.chooser().Choose(as)
 	if err != nil {
 		return err
@@ -205,10 +208,13 @@ func (m *Membership) Info(ctx context.Context) swarm.Info {
 	if h := s.role.Load(); h != nil && h.IsReady() {
 		info.LocalNodeState, info.ControlAvailable = swarm.LocalNodeStateActive, true
 	} else if h != nil && h.Member.Leader() == "" && len(h.Member.Members()) > 1 {
-		info.Error = noQuorum
+		info.Error = noQuorum + s.recoveryAdvice()
 	}
 	if err := s.trouble(); err != nil {
 		info.LocalNodeState, info.Error = swarm.LocalNodeStateError, err.Error()
+		if errors.Is(err, replica.ErrDamaged) {
+			info.Error += s.recoveryAdvice()
+		}
 	}
 	if refusal, _ := s.credentials.refusal.get(); refusal == nil && s.credentials.expired() {
 		info.LocalNodeState = swarm.LocalNodeStateError

@@ -90,7 +90,7 @@ func WayOut(err error, dir string) error {
 		return err
 	}
 	return fmt.Errorf("%w\nThis manager's Raft data is in %s. Start the other managers, so that this one can get the state from them. "+
-		"If there are none, restore the directory from a backup, or continue with the data that is still readable: docker swarm init --force-new-cluster", err, dir)
+		"If there are none, restore the directory from a backup.", err, dir)
 }
 
 // runWorker runs what a worker has beside the agent, until the certificate changes.

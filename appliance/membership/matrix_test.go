@@ -19,6 +19,7 @@ import (
 func authorised() []string {
 	return []string{
 		"anonymous POST /a/v1/join",
+		"anonymous POST /a/v1/position",
 		"anonymous POST /a/v1/reenrol",
 		"manager POST /m/v1/guests/attach",
 		"manager POST /m/v1/guests/list",
@@ -30,6 +31,7 @@ func authorised() []string {
 		"manager POST /m/v1/renew",
 		"manager POST /m/v1/session",
 		"manager POST /m/v1/streams/{id}",
+		"manager POST /m/v1/unlock-key",
 		"worker POST /w/v1/guests/attach",
 		"worker POST /w/v1/guests/list",
 		"worker POST /w/v1/guests/release",

@@ -82,14 +82,6 @@ type Parts struct {
 	WithReplica []func(ctx context.Context, s store.Proposer) error
 }
 
-// Follower reads a manager's replica of the store, which may be behind the leader's.
-type Follower interface {
-	Since(after uint64) store.Changes
-	// Read returns the state with every change that was acknowledged before the call. It
-	// needs a leader.
-	Read(ctx context.Context) (*store.Snapshot, error)
-}
-
 // Gossip is what members of a swarm need to tell each other that they are alive.
 type Gossip struct {
 	Cluster, Node string

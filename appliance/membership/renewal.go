@@ -4,11 +4,13 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
+	"encoding/pem"
 	"errors"
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -20,6 +22,7 @@ import (
 	"skep/appliance/wire/control"
 	"skep/pki"
 	"skep/pki/identity"
+	"skep/pki/seal"
 	"skep/store/pace"
 )
 
@@ -31,9 +34,13 @@ type credentials struct {
 	agent   *agent.Agent
 	link    *agentLink
 	leading func() *managerrole.Role
-	logger  *slog.Logger
+	// recognise is [control.Identity.Recognise].
+	recognise func([]*x509.Certificate) (pki.Node, bool)
+	logger    *slog.Logger
 
 	identity watched[*control.Identity]
+	// adopting is held while identity is read from the keystore, so that an older reading never replaces a newer one.
+	adopting sync.Mutex
 	// renewal requests a new certificate; size 1.
 	renewal chan struct{}
 	// refusal is set while the leader refuses to replace a certificate that no longer works.
@@ -44,12 +51,22 @@ type credentials struct {
 
 // adopt takes the keystore's certificate for the node's own.
 func (c *credentials) adopt() error {
+	c.adopting.Lock()
+	defer c.adopting.Unlock()
 	st := c.keys.State()
 	cert, roots, err := st.TLS()
 	if err != nil {
 		return err
 	}
-	c.identity.set(&control.Identity{Certificate: cert, Roots: roots, Cluster: st.ClusterID, NodeID: st.NodeID, Epoch: st.Epoch})
+	id := &control.Identity{Certificate: cert, Roots: roots, Cluster: st.ClusterID, NodeID: st.NodeID, Epoch: st.Epoch, Recognise: c.recognise}
+	nextKey, err := c.keys.NextKey()
+	if err == nil && nextKey != nil {
+		id.NextKeyProof, err = pki.ProveNextKey(nextKey, cert.Leaf)
+	}
+	if err != nil {
+		return err
+	}
+	c.identity.set(id)
 	c.agent.Refresh() // a rotation of the root waits for this
 	return nil
 }
@@ -99,6 +116,9 @@ func (c *credentials) renew(ctx context.Context) error {
 		case err == nil:
 			failed = 0
 			c.refusal.set(nil)
+		case managerrole.IsDiskFull(err):
+			failed = 1 // no backoff: the next attempt costs the leader nothing until there is space
+			c.logger.WarnContext(ctx, "could not renew the certificate, because the disk is full", "err", err)
 		case errors.Is(err, errKeystore):
 			return err
 		default:
@@ -158,12 +178,28 @@ func (c *credentials) checkOwnClock(ctx context.Context) error {
 // is not known.
 var errKeystore = errors.New("keep certificate")
 
-// renewOnce requests a certificate for a new key and adopts it.
+// nextKey returns the stored key for the next certificate. It creates one at the first attempt of a renewal.
+func (c *credentials) nextKey() (seal.Secret, error) {
+	key, err := c.keys.NextKey()
+	if err != nil || key != nil {
+		return key, err
+	}
+	if key, err = c.keys.CreateNextKey(); err != nil {
+		return nil, err
+	}
+	return key, c.adopt() // from now on the swarm may know this node by that key
+}
+
+// renewOnce requests a certificate for the next key and adopts it.
 func (c *credentials) renewOnce(ctx context.Context) error {
 	if err := c.checkOwnClock(ctx); err != nil {
 		return err
 	}
-	csr, key, err := pki.NewRequest()
+	key, err := c.nextKey()
+	if err != nil {
+		return err
+	}
+	csr, err := pki.RequestFor(key)
 	if err != nil {
 		return err
 	}
@@ -177,11 +213,7 @@ func (c *credentials) renewOnce(ctx context.Context) error {
 		return err
 	}
 	before, _ := c.subject()
-	err = c.keys.Update(func(st *identity.State) error {
-		st.Key, st.Certificate, st.Roots = next.Key, next.Certificate, next.Roots
-		return nil
-	})
-	if err != nil {
+	if err = c.keys.FinishRenewal(certificate, roots); err != nil {
 		return errors.Join(errKeystore, err)
 	}
 	if err = c.adopt(); err != nil {
@@ -189,6 +221,9 @@ func (c *credentials) renewOnce(ctx context.Context) error {
 	}
 	after, _ := c.subject()
 	c.logger.InfoContext(ctx, "renewed the certificate", "role", after.Role, "generation", after.Generation)
+	if c.keys.State().StaleKey { // the unlock key has changed since this renewal began
+		c.requestRenewal()
+	}
 	if before.Role != after.Role {
 		c.link.reconnect() // as what the node is now
 	}
@@ -208,6 +243,13 @@ func (c *credentials) issue(ctx context.Context, csr []byte) (certificate, roots
 		return nil, nil, err
 	}
 	return reply.Certificate, reply.Roots, nil
+}
+
+// isOfFormerRoot reports whether the node no longer trusts the root that has issued its own certificate.
+func (c *credentials) isOfFormerRoot() bool {
+	id := c.current()
+	_, issuerKey := pki.Issuer([]*x509.Certificate{id.Certificate.Leaf}, id.Roots)
+	return issuerKey == nil
 }
 
 // expired reports whether the certificate has ended, or has not begun.
@@ -243,7 +285,12 @@ func (c *credentials) reenrol(ctx context.Context, csr []byte) (certificate, roo
 	if err != nil {
 		return nil, nil, err
 	}
-	req := &wire.ReenrolRequest{CSR: csr, Chain: st.Certificate, Signature: signature, Clock: time.Now()}
+	// The leader needs only the leaf and its issuer, and limits the size of a request.
+	var chain []byte
+	for _, der := range firstOf(c.current().Certificate.Certificate, 2) {
+		chain = append(chain, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})...)
+	}
+	req := &wire.ReenrolRequest{CSR: csr, Chain: chain, Signature: signature, Clock: time.Now()}
 	reply, err := onLeader(ctx, c.peers, func(ctx context.Context, to wire.Peer) (*wire.JoinReply, error) {
 		ctx, cancel := context.WithTimeout(ctx, answerTimeout)
 		defer cancel()

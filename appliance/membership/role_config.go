@@ -57,7 +57,7 @@ func (s *clusterSession) roleConfig() managerrole.Config {
 			ListenUDP: s.addressing.listenUDP, Accepted: s.markAccepted, Superseded: s.problem.set,
 		},
 		Manager: loops,
-		Routes:  append(slices.Clip(s.parts.Routes), s.reports.machineRoute()), Committed: s.parts.Committed, Fatal: s.cfg.Fatal, Logger: s.cfg.Logger,
+		Routes:  append(slices.Clip(s.parts.Routes), s.reports.machineRoute(), s.positionRoute(), s.ownKeyRoute()), Committed: s.parts.Committed, Fatal: s.cfg.Fatal, Logger: s.cfg.Logger,
 	}
 }
 
@@ -75,7 +75,7 @@ func (s *clusterSession) besideRole(h *managerrole.Role, end context.CancelCause
 	loops = append(loops, func(ctx context.Context) error { s.followLeader(ctx, h); return nil })
 	if s.parts.Rekey != nil {
 		loops = append(loops, func(ctx context.Context) error {
-			return s.parts.Rekey(ctx, h.Member, s.credentials.requestRenewal, append(s.sealed(), Sealed{"replica", h.Member.Reseal})...)
+			return s.parts.Rekey(ctx, follower{h.Member, s}, s.credentials.requestRenewal, append(s.sealed(), Sealed{"replica", h.Member.Reseal})...)
 		})
 	}
 	for _, run := range s.parts.WithReplica {

@@ -61,6 +61,9 @@ type Keystore struct {
 	mu    sync.Mutex // guards what follows, and the files
 	kek   seal.Secret
 	state State
+	// second is another key that opens a locked keystore, or nil. secondGiven is set if the operator has entered it.
+	second      seal.Secret
+	secondGiven bool
 }
 
 // Open opens the keystore in dir, or creates one for a node that is in no swarm.
@@ -128,7 +131,10 @@ func Unlock(dir string, key seal.Secret) (*Keystore, error) {
 			return err
 		}
 		k.kek = key
-		if err := k.load(sealed); errors.Is(err, seal.ErrNoKey) {
+		if err = k.load(sealed); errors.Is(err, seal.ErrNoKey) {
+			err = k.loadWithSecondKey(sealed, key)
+		}
+		if errors.Is(err, seal.ErrNoKey) {
 			return ErrWrongKey
 		} else if err != nil {
 			return err
@@ -208,12 +214,15 @@ func (k *Keystore) State() State {
 	return k.state.clone()
 }
 
-// UnlockKey returns the key that [Unlock] needs. It is nil if the keystore opens by itself.
+// UnlockKey returns a key for [Unlock] that the operator has had. It is nil if the keystore opens by itself.
 func (k *Keystore) UnlockKey() seal.Secret {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if !k.state.Locked {
+	switch {
+	case !k.state.Locked:
 		return nil
+	case k.secondGiven:
+		return slices.Clone(k.second)
 	}
 	return slices.Clone(k.kek)
 }
@@ -246,6 +255,9 @@ func (k *Keystore) Update(change func(*State) error) error {
 func (k *Keystore) RetireDEKs() error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
+	if err := k.resealNextKey(); err != nil {
+		return err
+	}
 	next := k.state.clone()
 	next.DEKs = next.DEKs[:1]
 	if err := k.save(k.kek, next); err != nil {
@@ -363,6 +375,10 @@ func (k *Keystore) save(kek seal.Secret, next State) error {
 	if err := k.replace(keystoreName, b); err != nil {
 		return fmt.Errorf("write keystore: %w", err)
 	}
+	isNewKEK := !bytes.Equal(kek, k.kek)
 	k.kek, k.state = kek, next
+	if isNewKEK {
+		_ = k.dropSecondKey() // a file that remains has the previous KEK, which opens nothing
+	}
 	return nil
 }

@@ -45,11 +45,22 @@ func Awaited(c *object.Cluster, nodes iter.Seq[*object.Node]) (awaited []*object
 		}
 	}
 	// A manager can vote while its session is down, as it is for a moment after each rotation. If it is left behind,
-	// Raft refuses its certificate, and only a leader can issue a new one. So a majority must not be left behind.
+	// it serves no changes until it has a new certificate. So a majority must not be left behind.
 	if quorumFollows := managers-len(absentManagers) > managers/2; !quorumFollows {
 		awaited = append(awaited, absentManagers...)
 	}
 	return awaited
+}
+
+// AllRenewed reports whether every node, also one that is down, has reported a certificate of this root.
+func AllRenewed(root []byte, nodes iter.Seq[*object.Node]) bool {
+	key := publicKey(root)
+	for n := range nodes {
+		if !bytes.Equal(n.Description.TLSInfo.CertIssuerPublicKey, key) {
+			return false
+		}
+	}
+	return true
 }
 
 // reachable reports whether a node can be expected to follow. That includes nodes whose

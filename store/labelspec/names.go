@@ -270,6 +270,9 @@ const (
 	// MachineKey is the public key by which clients recognise the machine.
 	// See: docs/access.md#how-a-context-recognises-its-swarm
 	MachineKey = "skep.machine-key"
+	// UnlockKeys identifies the unlock keys that a manager accepts, without revealing them, or is `none`.
+	// See: docs/curl.md#rotate-the-unlock-key
+	UnlockKeys = "skep.unlock-keys"
 	// IPv6Only is `true` while the node's machine reaches other networks only by IPv6.
 	// See: docs/networks.md#machines-with-only-ipv6
 	IPv6Only = "skep.ipv6-only"

@@ -54,7 +54,8 @@ type Cluster struct {
 	// UnlockKey opens the keystores of locked managers; secret. It is empty if
 	// autolock is off.
 	UnlockKey []byte
-	// KEKVersion is the store's index at which UnlockKey was last changed.
+	// KEKVersion is the store's index at which UnlockKey, or its absence, took effect. It is 0 while UnlockKey is
+	// pending, that is, until an operator has received it; see package unlockkey.
 	KEKVersion uint64
 	GossipKeys KeyRing
 	// IPsecKeys are the master keys of encrypted networks. The keys for each pair
@@ -111,8 +112,8 @@ type RootCA struct {
 	Key  []byte // PEM, PKCS#8; secret; empty if an external authority has it
 	// Rotation is the change to another root in progress, or nil.
 	Rotation *RootRotation
-	// Retired are former roots. Nodes with a certificate of one may only get a
-	// new certificate.
+	// Retired are former roots, the newest first. Nodes with a certificate of one may only get a
+	// new certificate, and managers may also take part in Raft.
 	Retired []RetiredRoot
 	// Forced is the value of CAConfig.ForceRotate that was last carried out.
 	Forced uint64

@@ -107,6 +107,7 @@ type Member struct {
 	space         spaceState
 	pace          pacer
 	terms         termGuard
+	logged        loggedState
 	tuning        sync.Mutex    // held while Raft's settings are changed
 	lag           lag           // of the followers; owned by the leader's session
 	stalls        atomic.Int32  // the number of writes that hang

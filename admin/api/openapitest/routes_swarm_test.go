@@ -52,13 +52,21 @@ func swarmRoutes() map[string]route {
 		},
 		"GET /skep/swarm/unlock-key": {
 			summary: "Show the unlock key",
-			details: "The first request creates the key, and the managers lock with it. The status is 503 if the manager has had no leader since it started, because its key may be outdated. " + needsAutolock + bare,
+			details: "It needs a quorum. A key that nobody has fetched before takes effect once this response has been delivered. " + needsAutolock + bare,
+			returns: jsonOrText[swarm.UnlockKeyResponse](),
+		},
+		"GET /skep/swarm/unlock-key/local": {
+			summary: "Show the unlock key of this manager's disk",
+			details: "It needs no quorum, and is outdated if the manager has missed a rotation. The status is 409 if the node starts without a key. " + bare,
 			returns: jsonOrText[swarm.UnlockKeyResponse](),
 		},
 		"POST /skep/swarm/rotate/unlock-key": {
 			summary: "Replace the unlock key",
-			details: needsAutolock + bare,
-			returns: jsonOrText[swarm.UnlockKeyResponse](),
+			details: "The body is a key that you have saved, as for `/skep/swarm/autolock`, and the request can be repeated. " +
+				"Without a body the swarm creates the key, and the previous one works until the response has been delivered. " +
+				"The header `Skep-Need-Old-Key` repeats the host names of `NeedOldKey`. " + needsAutolock + bare,
+			takes:   optional(jsonOrText[swarm.UnlockRequest]()),
+			returns: jsonOrText[api.RotatedKey](),
 		},
 		"POST /skep/swarm/rotate/ca": {
 			summary: "Start a rotation of the CA",

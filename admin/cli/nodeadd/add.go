@@ -220,7 +220,7 @@ func (r *run) useContext(ctx context.Context) error {
 		}
 	}
 	for _, m := range r.machines {
-		if m.confirmed != "" && m.plan.role == swarm.NodeRoleManager && m.server == nil {
+		if m.hasNewKey && m.plan.role == swarm.NodeRoleManager && m.server == nil {
 			r.warn("%s has a new key. On other computers, run 'skep node ls' once with this context, or docker and curl will refuse it.", m.name)
 		}
 		if m.server != nil && m.server.survey.is("no-roots") {

@@ -40,6 +40,8 @@ type machine struct {
 	plan  plan
 	// asked is the ID of the old entry that the user was asked about. confirmed is the same if the user has agreed to replace it.
 	asked, confirmed string
+	// hasNewKey is set if that entry has another machine key.
+	hasNewKey bool
 }
 
 func parseMachines(docker command.Cli, args []string) (all []*machine, err error) {

@@ -27,12 +27,6 @@ func Query[T any](ctx context.Context, cl *Client, node, path string, query url.
 	return call[T](ctx, cl, http.MethodGet, node, url.URL{Path: path, RawQuery: query.Encode()}, limit, http.NoBody)
 }
 
-// Notify posts to a path of another node, which responds with an empty object.
-func Notify(ctx context.Context, cl *Client, node, path string) error {
-	_, err := call[struct{}](ctx, cl, http.MethodPost, node, url.URL{Path: path}, httpapi.MaxJSON, http.NoBody)
-	return err
-}
-
 // Post sends a request as JSON to a path of another node, and decodes its reply.
 func Post[T any](ctx context.Context, cl *Client, node, path string, request any) (reply T, _ error) {
 	body, err := json.Marshal(request)

@@ -20,6 +20,7 @@ import (
 	"skep/store/labelspec"
 	"skep/store/object"
 	"skep/store/rollout"
+	"skep/store/unlockkey"
 	"skep/store/volumes"
 )
 
@@ -188,7 +189,7 @@ func (a *MonitorAPI) addState(f *problems.Facts, brief bool) {
 		}
 	}
 	f.Level = s.Cluster().Level()
-	f.AwaitsUnlockKey = swarmstate.AwaitsUnlockKey(s.Cluster())
+	addUnlockKey(f, s)
 	f.Exposed = exposedNodes(s)
 	a.addRoutes(f, s)
 	addCutOff(f, s)
@@ -227,6 +228,20 @@ func (a *MonitorAPI) addState(f *problems.Facts, brief bool) {
 		f.IncompleteReleases = incompleteReleases(s)
 		f.HTTP = new(HTTPView(s, f.Now))
 		f.Unmoved = slices.DeleteFunc(slices.Collect(s.PoolRecords()), func(p *object.PoolContainer) bool { return p.Error == "" })
+	}
+}
+
+func addUnlockKey(f *problems.Facts, s *store.Snapshot) {
+	c := s.Cluster()
+	if unlockkey.Pending(c) {
+		// The store does not say whether there was a key before. A manager that is locked does.
+		f.PendingKey = unlockkey.AnyLocked(s)
+		f.AwaitsUnlockKey = !f.PendingKey
+		return
+	}
+	f.AwaitsUnlockKey = swarmstate.AwaitsUnlockKey(c)
+	for _, n := range unlockkey.NeedOldKey(s) {
+		f.NeedOldKey = append(f.NeedOldKey, n.Node)
 	}
 }
 

@@ -36,7 +36,7 @@ const (
 
 // PeerRoutes returns the routes for managers.
 func (a *API) PeerRoutes() []admin.Route {
-	return []admin.Route{a.lacksRoute(), a.Cluster.fetchedRoute(), a.Router.Read("GET /skep/kept-logs/{id}", func(w http.ResponseWriter, r *http.Request) error {
+	return []admin.Route{a.lacksRoute(), a.Router.Read("GET /skep/kept-logs/{id}", func(w http.ResponseWriter, r *http.Request) error {
 		return httpapi.WriteJSON(w, http.StatusOK, a.Logs.keptHere(r.PathValue("id")))
 	})}
 }

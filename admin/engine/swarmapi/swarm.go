@@ -24,11 +24,10 @@ import (
 
 // ClusterAPI serves the routes of the swarm itself and of its nodes.
 type ClusterAPI struct {
-	Router    *httpapi.Router
-	Swarm     Swarm
-	State     *swarmstate.State
-	Nodes     *remote.Client
-	Unfetched *UnfetchedKey
+	Router *httpapi.Router
+	Swarm  Swarm
+	State  *swarmstate.State
+	Nodes  *remote.Client
 	// OwnKey returns the unlock key that this node would need at its next start, if any. It may be nil.
 	OwnKey func() seal.Secret
 	// CheckDeparture refuses the loss of a node with the last copy of a needed image; "" is this node. It may be nil.
@@ -44,23 +43,31 @@ func (a *ClusterAPI) swarmRoutes() []admin.Route {
 		a.Router.Write(admin.Admin, "POST /swarm/join", a.joinSwarm),
 		a.Router.Write(admin.Admin, "POST /swarm/leave", a.leaveSwarm),
 		a.Router.Write(admin.Admin, "POST /swarm/update", a.updateSwarm),
-		a.Router.Write(admin.Admin, "GET /swarm/unlockkey", a.unlockKey), // a write route, so that it is audited
+		a.Router.Write(admin.Admin, "GET /swarm/unlockkey", a.getUnlockKey), // a write route, so that it is audited
 		a.Router.Write(admin.Admin, "POST /swarm/unlock", a.unlockSwarm),
 	}
 }
 
-// Current returns the swarm's object. It fails without a leader, because the join tokens may have been rotated elsewhere.
+var errBeingSetUp = errkind.Errorf(errdefs.ErrUnavailable, "the swarm is being set up")
+
+// Current returns the swarm's object, or fails without a quorum. For an admin, who may see the join tokens, it first
+// waits for a rotation that has timed out and may still take effect.
 func (a *ClusterAPI) Current(ctx context.Context) (*object.Cluster, error) {
-	s, err := a.State.Read(ctx)
-	switch {
-	case err != nil:
+	var current *store.Snapshot
+	err := a.State.Change(ctx, func(s *store.Snapshot, tx *store.Tx) error {
+		if current = s; s.Cluster() == nil {
+			return errBeingSetUp
+		}
+		if admin.Caller(ctx).Role >= admin.Admin {
+			tx.There(s.Cluster())
+			tx.Barrier()
+		}
+		return nil
+	})
+	if err != nil {
 		return nil, err
-	case swarmstate.Stale(ctx):
-		return nil, errkind.Errorf(errdefs.ErrUnavailable, "%s", swarmstate.NoLeader)
-	case s.Cluster() == nil:
-		return nil, errkind.Errorf(errdefs.ErrUnavailable, "the swarm is being set up")
 	}
-	return s.Cluster(), nil
+	return current.Cluster(), nil
 }
 
 func (a *ClusterAPI) inspectSwarm(w http.ResponseWriter, r *http.Request) error {

@@ -4,13 +4,10 @@ import (
 	"context"
 	"reflect"
 
-	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/admin/engine/swarmstate"
-	"skep/pki/seal"
 	"skep/store"
-	"skep/store/errkind"
 	"skep/store/object"
 )
 
@@ -23,22 +20,6 @@ func (a *ClusterAPI) RotateToken(ctx context.Context, role swarm.NodeRole) (swar
 		return swarm.JoinTokens{}, err
 	}
 	return c.JoinTokens, nil
-}
-
-// RotateUnlockKey replaces the unlock key, and returns the new one.
-func (a *ClusterAPI) RotateUnlockKey(ctx context.Context) (seal.Secret, error) {
-	c, err := a.editCluster(ctx, func(s *store.Snapshot, c *object.Cluster) error {
-		if !c.Spec.EncryptionConfig.AutoLockManagers {
-			return ErrNoAutolock()
-		}
-		setUnlockKey(c, s.Index, true)
-		return nil
-	})
-	if err != nil {
-		return nil, err
-	}
-	a.awaitLock(ctx, c.UnlockKey)
-	return c.UnlockKey, nil
 }
 
 // RotateCA requests a new root certificate, which the leader then rolls out. It returns the swarm with that request.
@@ -59,7 +40,7 @@ func (a *ClusterAPI) RotateCA(ctx context.Context) (*object.Cluster, error) {
 func (a *ClusterAPI) editCluster(ctx context.Context, edit func(*store.Snapshot, *object.Cluster) error) (c *object.Cluster, err error) {
 	err = a.State.Change(ctx, func(s *store.Snapshot, tx *store.Tx) error {
 		if s.Cluster() == nil {
-			return errkind.Errorf(errdefs.ErrUnavailable, "the swarm is being set up")
+			return errBeingSetUp
 		}
 		c = swarmstate.Clone(s.Cluster())
 		if err := edit(s, c); err != nil {

@@ -9,6 +9,7 @@ import (
 	"skep/admin/engine/httpapi"
 	"skep/store"
 	"skep/store/object"
+	"skep/store/unlockkey"
 )
 
 func (a *ClusterAPI) updateSwarm(_ http.ResponseWriter, r *http.Request) error {
@@ -31,7 +32,11 @@ func (a *ClusterAPI) updateSwarm(_ http.ResponseWriter, r *http.Request) error {
 	rotateWorker := httpapi.Flag(r, "rotateWorkerToken")
 	rotateManager := httpapi.Flag(r, "rotateManagerToken")
 	rotateKey := httpapi.Flag(r, "rotateManagerUnlockKey")
-	c, err := a.editCluster(r.Context(), func(s *store.Snapshot, c *object.Cluster) error {
+	if rotateKey {
+		a.awaitConfirmation(r.Context())
+	}
+	var endsAutolock bool
+	_, err = a.editCluster(r.Context(), func(s *store.Snapshot, c *object.Cluster) error {
 		switch {
 		case sent.Name != c.Spec.Name:
 			return httpapi.Invalid("modification of cluster name is not allowed")
@@ -51,12 +56,17 @@ func (a *ClusterAPI) updateSwarm(_ http.ResponseWriter, r *http.Request) error {
 			return err
 		}
 		c.Spec = spec
-		hasKey := len(c.UnlockKey) > 0 // else the first one is made when it is fetched
-		setUnlockKey(c, s.Index, hasKey && rotateKey)
+		endsAutolock = len(c.UnlockKey) > 0 && !spec.EncryptionConfig.AutoLockManagers
+		switch {
+		case !spec.EncryptionConfig.AutoLockManagers:
+			unlockkey.Set(c, nil, s.Index)
+		case rotateKey && len(c.UnlockKey) > 0: // the first key is created when it is fetched
+			unlockkey.Create(c)
+		}
 		return rotateTokens(c, rotateWorker, rotateManager)
 	})
-	if err == nil && rotateKey && len(c.UnlockKey) > 0 {
-		a.Unfetched.version.Store(c.KEKVersion)
+	if err == nil && endsAutolock { // the caller may delete the key next
+		_, err = a.awaitManagers(r.Context(), nil)
 	}
 	return err
 }

@@ -192,7 +192,11 @@ func Swarm(snap *store.Snapshot, n *object.Node) (roots []byte, role swarm.NodeR
 	if c := snap.Cluster(); c != nil {
 		roots = Roots(&c.RootCA)
 	}
-	return roots, Role(n), max(n.Renew, n.MinGeneration)
+	renew = max(n.Renew, n.MinGeneration)
+	if isKeyUnrecorded(n) {
+		renew = max(renew, snap.Index)
+	}
+	return roots, Role(n), renew
 }
 
 // Role returns the role for a node's certificate. A demoted manager stays one until it has

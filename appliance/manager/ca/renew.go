@@ -57,7 +57,7 @@ func (c *CA) Reenrol(ctx context.Context, source netip.Addr, req *wire.ReenrolRe
 		return nil, err
 	}
 	chain, err := pki.ParseChain(req.Chain)
-	if err != nil || len(chain) > maxChain {
+	if err != nil {
 		return nil, errkind.Errorf(errdefs.ErrInvalidArgument, "the previous certificate cannot be read")
 	}
 	if err = pki.CheckEndorsement(req.CSR, req.Signature, chain[0]); err != nil {
@@ -74,9 +74,6 @@ func (c *CA) Reenrol(ctx context.Context, source netip.Addr, req *wire.ReenrolRe
 	c.cfg.Logger.InfoContext(ctx, "re-enrolled a node", "source", source, "node", i.node.ID, "role", i.node.CertRole)
 	return c.answer(i, nil)
 }
-
-// maxChain is the most certificates in a chain: each rotation of the root adds one.
-const maxChain = 16
 
 // replace issues a certificate for another key to the node that find returns. repeated says
 // that it was issued before and the answer was lost.
@@ -136,7 +133,10 @@ func returning(snap *store.Snapshot, chain []*x509.Certificate, r *request, now 
 	if c == nil {
 		return nil, false, errNoSwarm()
 	}
-	who, err := former(&c.RootCA, chain, now)
+	who, isRetired, err := former(&c.RootCA, chain, now)
+	if err == nil && !isRetired && pki.Current(chain[0], now) {
+		err = errors.New("the certificate is still valid: renew it")
+	}
 	if err != nil {
 		return nil, false, errkind.Errorf(errdefs.ErrPermissionDenied, "re-enrol node: %w", err)
 	}
@@ -145,40 +145,42 @@ func returning(snap *store.Snapshot, chain []*x509.Certificate, r *request, now 
 		return nil, false, err
 	}
 	repeated := string(n.KeyHash) == string(r.hash[:])
-	// An older certificate of a manager may have been stolen. Only the last one is
-	// accepted, or a repeated request with the key that came after it.
-	if Role(n) == swarm.NodeRoleManager && who.Generation < n.Generation && !repeated {
-		return nil, false, errkind.Errorf(errdefs.ErrPermissionDenied, "re-enrol node: this is not the latest certificate of manager %s", n.ID)
+	// An older certificate of a manager may have been stolen, and any certificate of a retired root may be forged. Only
+	// the node's latest key is accepted then: in the certificate, or in a request that is repeated.
+	isOutdatedManager := Role(n) == swarm.NodeRoleManager && who.Generation < n.Generation
+	isUnknownKey := isRetired && !hasLatestKey(n, chain[:1])
+	if (isOutdatedManager || isUnknownKey) && !repeated {
+		return nil, false, errkind.Errorf(errdefs.ErrPermissionDenied, "re-enrol node: this is not the latest certificate of %s %s", Role(n), n.ID)
 	}
 	return n, repeated, nil
 }
 
-// former verifies a certificate that has expired or leads to a former root.
-func former(r *object.RootCA, chain []*x509.Certificate, now time.Time) (pki.Node, error) {
+// former verifies a certificate that may have expired, or may lead to a retired root.
+func former(r *object.RootCA, chain []*x509.Certificate, now time.Time) (who pki.Node, isRetired bool, err error) {
 	leaf := chain[0]
 	if now.After(leaf.NotAfter.Add(pki.Grace)) {
-		return pki.Node{}, fmt.Errorf("the certificate expired more than %d days ago", int(pki.Grace.Hours()/24))
+		return pki.Node{}, false, fmt.Errorf("the certificate expired more than %d days ago", int(pki.Grace.Hours()/24))
 	}
 	then := now
 	if !now.Before(leaf.NotAfter) || now.Before(leaf.NotBefore) {
 		then = leaf.NotAfter.Add(-time.Second)
 	}
-	if trusted, err := pki.ParseChain(Roots(r)); err == nil {
-		if who, err := pki.Verify(chain, trusted, then); err == nil {
-			if then.Equal(now) {
-				return pki.Node{}, errors.New("the certificate is still valid: renew it")
-			}
-			return who, nil
+	// The leaf's issuer is a root, or was cross-signed by one in a rotation that did not finish.
+	chain = chain[:min(2, len(chain))]
+	leadsTo := func(rootsPEM []byte) bool {
+		roots, err := pki.ParseChain(rootsPEM)
+		if err == nil {
+			who, err = pki.Verify(chain, roots, then)
 		}
+		return err == nil
+	}
+	if leadsTo(Roots(r)) {
+		return who, false, nil
 	}
 	for _, old := range r.Retired {
-		root, err := pki.ParseChain(old.Cert)
-		if err != nil || now.UnixNano() > old.Until {
-			continue
-		}
-		if who, err := pki.Verify(chain, root, then); err == nil {
-			return who, nil
+		if now.UnixNano() <= old.Until && leadsTo(old.Cert) {
+			return who, true, nil
 		}
 	}
-	return pki.Node{}, errors.New("the certificate was not issued by this swarm")
+	return pki.Node{}, false, errors.New("the certificate was not issued by this swarm")
 }

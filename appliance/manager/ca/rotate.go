@@ -3,6 +3,7 @@ package ca
 import (
 	"bytes"
 	"fmt"
+	"slices"
 	"time"
 
 	"skep/pki"
@@ -24,14 +25,12 @@ import (
 // which is always the one from before any rotation. In trust, nodes learn the new root. In
 // issue, the new root issues the certificates, and the nodes are told to renew theirs, a
 // few at a time. finish makes the new root the only one; nodes with certificates of the old
-// one can still enrol again for a while.
+// one can still enrol again, and managers among them can still vote.
 const (
 	// trustGrace and issueGrace are how long a rotation waits for the nodes that
 	// [carotation.Awaited] returns.
 	trustGrace = 5 * time.Minute
 	issueGrace = 10 * time.Minute
-	// retirement is how long nodes with a certificate of a former root can enrol again.
-	retirement = 30 * 24 * time.Hour
 )
 
 // action is the kind of a step.
@@ -140,7 +139,7 @@ func apply(tx *store.Tx, s step, now time.Time, r renewalBatch) error {
 			tx.Update(n)
 		}
 	case finish:
-		if err := succeed(c, now); err != nil {
+		if err := succeed(c, tx.Base(), now); err != nil {
 			return err
 		}
 	case forget:
@@ -153,7 +152,7 @@ func apply(tx *store.Tx, s step, now time.Time, r renewalBatch) error {
 }
 
 // succeed makes the new root the only root.
-func succeed(c *object.Cluster, now time.Time) error {
+func succeed(c *object.Cluster, snap *store.Snapshot, now time.Time) error {
 	r, rot := &c.RootCA, c.RootCA.Rotation
 	r.Rotation, r.Key = nil, rot.Key
 	r.Retired = retain(r.Retired, now)
@@ -164,15 +163,25 @@ func succeed(c *object.Cluster, now time.Time) error {
 	if err != nil {
 		return fmt.Errorf("read new root CA: %w", err)
 	}
-	kept := []object.RetiredRoot{{Cert: r.Cert, Cross: rot.Cross, Until: now.Add(retirement).UnixNano()}}
-	for _, old := range r.Retired {
-		if !bytes.Equal(old.Cert, rot.Cert) {
-			kept = append(kept, old)
-		}
+	// Each retired root has cross-signed the one before it in this list, so only its end may be dropped.
+	retired := object.RetiredRoot{Cert: r.Cert, Cross: rot.Cross, Until: now.Add(retirement(c)).UnixNano()}
+	if len(r.Retired) > 0 {
+		retired.Until = max(retired.Until, r.Retired[0].Until)
 	}
-	r.Retired, r.Cert = kept, rot.Cert
+	limit := pki.MaxRetired
+	if carotation.AllRenewed(rot.Cert, snap.Nodes.All()) {
+		limit = 1 // for a node that returns from a VM snapshot, so that it can verify the leader's refusal
+	}
+	r.Retired = slices.Insert(r.Retired, 0, retired)
+	r.Retired = r.Retired[:min(limit, len(r.Retired))]
+	r.Cert = rot.Cert
 	c.JoinTokens.Worker, c.JoinTokens.Manager = join.Pair(certs[0].Raw)
 	return nil
+}
+
+// retirement returns how long a former root is remembered: as long as one of its certificates can be renewed.
+func retirement(c *object.Cluster) time.Duration {
+	return max(c.Spec.CAConfig.NodeCertExpiry, pki.DefaultExpiry) + pki.Grace
 }
 
 func retain(retired []object.RetiredRoot, now time.Time) []object.RetiredRoot {

@@ -51,6 +51,11 @@ func NewSwarm(req swarm.InitRequest, d swarm.NodeDescription, at address.Set, wi
 	}
 	node := &object.Node{CertRole: swarm.NodeRoleManager, RaftID: id.RaftID}
 	node.ID = id.NodeID
+	chain, err := pki.ParseChain(id.Certificate)
+	if err != nil {
+		return identity.State{}, err
+	}
+	node.KeyHash = pki.KeyHash(chain[0])
 	node.Spec = swarm.NodeSpec{Role: swarm.NodeRoleManager, Availability: req.Availability}
 	node.Spec.Labels = map[string]string{}
 	if node.Spec.Availability == "" {

@@ -11,6 +11,7 @@ import (
 	"skep/pki/identity"
 	"skep/store"
 	"skep/store/object"
+	"skep/store/unlockkey"
 )
 
 // lead runs while this node leads: it writes the objects of a new swarm, and then runs the
@@ -74,6 +75,12 @@ func (h *Role) recovered(ctx context.Context, id identity.State) error {
 		c.Epoch = id.Epoch
 		c.GossipKeys.Departures++
 		c.IPsecKeys.Departures++
+		if !unlockkey.Pending(c) && id.KEKVersion > c.KEKVersion {
+			// A damaged log has lost a change of the unlock key. The operator has the key of this disk, and may have
+			// deleted the one before it.
+			c.UnlockKey, c.KEKVersion = h.cfg.Keys.UnlockKey(), id.KEKVersion
+			c.Spec.EncryptionConfig.AutoLockManagers = id.Locked
+		}
 		tx.Update(c)
 		for n := range snap.Nodes.All() {
 			if n.Spec.Role != swarm.NodeRoleManager && n.ID != h.NodeID {

@@ -1,6 +1,7 @@
 package managerrole
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"io"
@@ -15,6 +16,7 @@ import (
 	"skep/pki/seal"
 	"skep/store"
 	"skep/store/errkind"
+	"skep/store/unlockkey"
 )
 
 // origin is the first value in a backup's stream. A saved snapshot follows it.
@@ -33,6 +35,9 @@ type origin struct {
 func WriteBackup(w io.Writer, snap *store.Snapshot, st identity.State, passphrase seal.Secret, in backup.Origin) error {
 	if snap.Rehearsal() {
 		return errkind.Errorf(errdefs.ErrConflict, "this swarm is a restore test (--rehearse), and cannot be backed up: back up the real swarm")
+	}
+	if len(passphrase) == 0 && unlockkey.Pending(snap.Cluster()) {
+		return errkind.Errorf(errdefs.ErrConflict, "nobody has fetched the swarm's new unlock key, so nobody could decrypt the backup: run 'skep swarm unlock-key' first, or use a passphrase")
 	}
 	kind, key, err := backupKey(passphrase, snap.Cluster().UnlockKey)
 	if err != nil {
@@ -67,6 +72,8 @@ func backupKey(passphrase, unlockKey seal.Secret) (backup.Kind, seal.Secret, err
 type Backup struct {
 	origin
 	state *store.Store
+	// hasUnlockKey is set if the user has opened the backup with its swarm's unlock key, and not with a passphrase.
+	hasUnlockKey bool
 	// HasVolume reports whether the machine that is to restore it has a local volume. It may be nil.
 	HasVolume func(name string) bool
 }
@@ -89,6 +96,8 @@ func ReadBackup(r io.Reader, key seal.Secret) (*Backup, error) {
 	if _, ok := snap.Nodes.Get(b.Node); !ok || snap.Cluster() == nil {
 		return nil, seal.ErrDamaged
 	}
+	given, err := identity.ParseUnlockKey(string(key))
+	b.hasUnlockKey = err == nil && bytes.Equal(given, snap.Cluster().UnlockKey)
 	return b, nil
 }
 

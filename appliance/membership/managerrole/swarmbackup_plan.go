@@ -44,20 +44,24 @@ func replacedManager(snap *store.Snapshot, id string, at address.Set) *object.No
 //
 // The other managers are down, so that their tasks are replaced at once. The shared keys
 // are new: with a former IPsec key, nodes would repeat nonces that they have used.
-func planRestore(snap *store.Snapshot, self *object.Node, index uint64, now time.Time, gossipKey, ipsecKey []byte) *store.Tx {
+func planRestore(snap *store.Snapshot, c *object.Cluster, self *object.Node, index uint64, now time.Time, gossipKey, ipsecKey []byte) *store.Tx {
 	ring := func(key []byte) object.KeyRing {
 		return object.KeyRing{Version: index, Keys: [][]byte{key}, Stepped: now.UnixNano(), Rotated: now.UnixNano()}
 	}
 	tx := store.Begin(snap)
-	c := snap.Cluster().Clone().(*object.Cluster)
 	c.GossipKeys, c.IPsecKeys = ring(gossipKey), ring(ipsecKey)
 	tx.Update(c)
 	tx.Update(self)
 	for n := range snap.Nodes.All() {
-		if n.ID == self.ID || n.ManagerStatus == nil {
+		if n.ID == self.ID {
 			continue
 		}
 		n = n.Clone().(*object.Node)
+		if n.ManagerStatus == nil {
+			n.Renew = index // it may have changed its key since the backup, and the swarm must know its latest one
+			tx.Update(n)
+			continue
+		}
 		n.ManagerStatus, n.RaftID, n.MinGeneration = nil, "", index
 		n.Status.State, n.Status.Message = swarm.NodeStateDown, string(object.NodeNotRestored)
 		n.StateSince = now.UnixNano()

@@ -21,7 +21,7 @@ func TestPlanRestore_NoVolumeHasFailedOverFromTheNewMachine(t *testing.T) {
 		}
 	})
 	self, _ := s.Snapshot().Nodes.Get("replaced")
-	if _, err := s.Propose(t.Context(), planRestore(s.Snapshot(), object.Copy(self), 100, time.Now(), nil, nil)); err != nil {
+	if _, err := s.Propose(t.Context(), planRestore(s.Snapshot(), object.Copy(s.Snapshot().Cluster()), object.Copy(self), 100, time.Now(), nil, nil)); err != nil {
 		t.Fatal(err)
 	}
 	for v := range s.Snapshot().Volumes.All() {

@@ -79,7 +79,12 @@ func (b *Backup) Prepare(ctx context.Context, on RestoringMachine, o backup.Rest
 	if err = check(id); err != nil {
 		return nil, err
 	}
-	tx := planRestore(snap, self, index, now, seal.NewSecret(), seal.NewSecret())
+	cluster := object.Copy(snap.Cluster())
+	if len(cluster.UnlockKey) > 0 && !b.hasUnlockKey {
+		// The key may have been rotated since the backup, and then deleted. So it is pending until somebody fetches it.
+		cluster.KEKVersion = 0
+	}
+	tx := planRestore(snap, cluster, self, index, now, seal.NewSecret(), seal.NewSecret())
 	retarget(tx, targets, o.Target)
 	if err = b.apply(index, tx, now); err != nil {
 		return nil, err

@@ -28,6 +28,10 @@ type Identity struct {
 	Cluster     string
 	NodeID      string
 	Epoch       uint64
+	// NextKeyProof is the result of [pki.ProveNextKey] while a renewal is unfinished, and otherwise nil.
+	NextKeyProof []byte
+	// Recognise identifies a Raft member whose certificate has expired or is of a former root. It may be nil.
+	Recognise func(chain []*x509.Certificate) (pki.Node, bool)
 }
 
 // Role returns the certificate's role, the highest that the node may have.
@@ -57,18 +61,27 @@ func (i *Identity) trustsAll(roots []*x509.Certificate) bool {
 // serving returns the certificate for the server. Its chain includes the roots, because a
 // joining machine knows a root only by its digest.
 func (i *Identity) serving() *tls.Certificate {
-	c := i.Certificate
-	c.Certificate = slices.Clip(c.Certificate)
+	c := i.presented()
 	for _, r := range i.Roots {
 		if !slices.ContainsFunc(c.Certificate, func(der []byte) bool { return slices.Equal(der, r.Raw) }) {
 			c.Certificate = append(c.Certificate, r.Raw)
 		}
 	}
+	return c
+}
+
+// presented returns a copy of the node's certificate for a handshake.
+func (i *Identity) presented() *tls.Certificate {
+	c := i.Certificate
+	c.Certificate = slices.Clip(c.Certificate)
+	if i.NextKeyProof != nil {
+		c.Certificate = append(c.Certificate, i.NextKeyProof)
+	}
 	return &c
 }
 
 // verify checks a chain and returns its node, which must be of this swarm. Raft also accepts
-// a certificate that expired lately: if all managers were off for too long, they could
+// a certificate that expired lately, or whose root was replaced: managers that were off could
 // otherwise never elect the leader that renews their certificates.
 func (i *Identity) verify(chain []*x509.Certificate, proto string) (pki.Node, error) {
 	verify := pki.Verify
@@ -76,6 +89,11 @@ func (i *Identity) verify(chain []*x509.Certificate, proto string) (pki.Node, er
 		verify = pki.VerifyLate
 	}
 	n, err := verify(chain, i.Roots, time.Now())
+	if isOutdated := err != nil || n.Expired; isOutdated && proto == protoRaft && i.Recognise != nil {
+		if member, ok := i.Recognise(chain); ok {
+			n, err = member, nil
+		}
+	}
 	if err != nil {
 		return pki.Node{}, err
 	}
@@ -113,7 +131,7 @@ func (i *Identity) clientTLS(proto, to string) *tls.Config {
 		NextProtos:             protos,
 		SessionTicketsDisabled: true,
 		InsecureSkipVerify:     true,
-		GetClientCertificate:   func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &i.Certificate, nil },
+		GetClientCertificate:   func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return i.presented(), nil },
 		VerifyConnection: func(cs tls.ConnectionState) error {
 			if !slices.Contains(protos, cs.NegotiatedProtocol) {
 				return fmt.Errorf("the server does not speak %s", proto)

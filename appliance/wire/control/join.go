@@ -52,6 +52,38 @@ func (d *Dialer) callAnonymous(ctx context.Context, to wire.Peer, path string, r
 	return callOnce(ctx, d.links, conn, path, req, resp)
 }
 
+// CallUnverified is [CallAnonymous] without verifying the manager's certificate, which must only name that node of this
+// swarm. It also returns what the certificate says, even if the call then fails. Anybody may have sent both.
+func CallUnverified[Req, Resp any](ctx context.Context, d *Dialer, to wire.Peer, path string, req *Req) (*Resp, pki.Node, error) {
+	addr, err := d.locate(to)
+	if err != nil {
+		return nil, pki.Node{}, err
+	}
+	cfg := &tls.Config{
+		MinVersion: tls.VersionTLS13, NextProtos: []string{protoH2}, InsecureSkipVerify: true,
+		VerifyConnection: func(cs tls.ConnectionState) error {
+			if n, _ := pki.Subject(cs.PeerCertificates[0]); n.ID != to.NodeID || n.Cluster != d.cfg.Identity().Cluster {
+				return fmt.Errorf("the server is not node %s of this swarm", to.NodeID)
+			}
+			return nil
+		},
+	}
+	// The address book is only read: an unverified answer must not make an address the preferred one.
+	addrs := []string{addr}
+	if d.cfg.Book != nil {
+		addrs = d.cfg.Book().Addresses(wire.Peer{NodeID: to.NodeID, Addr: addr})
+	}
+	conn, _, err := firstOf(ctx, addrs, func(ctx context.Context, addr string) (*tls.Conn, error) {
+		return shake(ctx, d.cfg.Dial, d.links, addr, cfg)
+	})
+	if err != nil {
+		return nil, pki.Node{}, err
+	}
+	n, _ := pki.Subject(conn.ConnectionState().PeerCertificates[0]) // the handshake has parsed it
+	resp := new(Resp)
+	return resp, n, callOnce(ctx, d.links, conn, path, req, resp)
+}
+
 // callOnce makes an anonymous call, and closes the connection.
 func callOnce(ctx context.Context, in *links, conn *tls.Conn, path string, req, resp any) error {
 	l := linkOf(conn)

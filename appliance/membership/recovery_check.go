@@ -1,0 +1,194 @@
+package membership
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/containerd/errdefs"
+
+	"skep/appliance/wire"
+	"skep/appliance/wire/control"
+	"skep/pki"
+	"skep/store/errkind"
+	"skep/store/pace"
+	"skep/store/replica"
+)
+
+// --force-new-cluster discards every change that the manager does not have. So a manager without a leader compares its
+// log with those of the others that run. It does not authenticate them: an outdated manager may be unable to, and a
+// false answer can only delay a recovery.
+
+const (
+	positionPath = "/position"
+	// comparePause is the pause between two comparisons.
+	comparePause = time.Second
+	// askTimeout limits the wait for other managers that may be down.
+	askTimeout = 2 * time.Second
+)
+
+// Recovery says where to recover a swarm whose majority is lost.
+type Recovery struct {
+	// Better names a running manager that has newer state than this one. It is empty if there is none.
+	Better string
+}
+
+// position is how much of the swarm's history a manager has.
+type position struct {
+	Epoch uint64
+	Log   replica.Position
+}
+
+func (p position) before(other position) bool {
+	return p.Epoch < other.Epoch || p.Epoch == other.Epoch && p.Log.Before(other.Log)
+}
+
+// position returns this manager's. Its log counts as empty while the replica is not open, as when it is damaged.
+func (s *clusterSession) position() (position, error) {
+	p := position{Epoch: s.credentials.current().Epoch}
+	h := s.role.Load()
+	if h == nil {
+		return p, nil
+	}
+	var err error
+	p.Log, err = h.Member.Position()
+	return p, err
+}
+
+func (s *clusterSession) positionRoute() control.Route {
+	handle := func(context.Context, pki.Node, *struct{}) (*position, error) {
+		p, err := s.position()
+		return &p, err
+	}
+	return control.Route{For: []control.Class{control.Anonymous}, Pattern: "POST " + positionPath, Handler: control.Handle(handle)}
+}
+
+// compare finds the running manager with the newest state.
+func (s *clusterSession) compare(ctx context.Context) (*Recovery, error) {
+	own, err := s.position()
+	if err != nil {
+		return nil, err
+	}
+	type answer struct {
+		from wire.Peer
+		position
+	}
+	best := answer{position: own}
+	for _, a := range askOtherManagers(ctx, s, func(ctx context.Context, to wire.Peer) *answer {
+		p, cert, err := control.CallUnverified[struct{}, position](ctx, s.dialer, to, positionPath, &struct{}{})
+		switch {
+		case err == nil:
+			return &answer{to, *p}
+		case cert.ID == "":
+			return nil
+		}
+		// It runs but does not say, as the previous release. Its certificate's generation is an index that the swarm has had.
+		return &answer{to, position{Epoch: own.Epoch, Log: replica.Position{Term: own.Log.Term, Index: cert.Generation}}}
+	}) {
+		if best.before(a.position) {
+			best = *a
+		}
+	}
+	if best.from.NodeID == "" {
+		return &Recovery{}, nil
+	}
+	return &Recovery{Better: fmt.Sprintf("%s (%s)", s.nameOf(best.from.NodeID), best.from.Addr)}, nil
+}
+
+// nameOf returns a node's host name, or its ID if this manager's log does not have the name.
+func (s *clusterSession) nameOf(node string) string {
+	if h := s.role.Load(); h != nil {
+		if state, err := h.Member.Logged(); err == nil {
+			if n, ok := state.Nodes.Get(node); ok {
+				return cmp.Or(n.Description.Hostname, node)
+			}
+		}
+	}
+	return node
+}
+
+// askOtherManagers calls ask for all other managers at once, and returns the answers that are not nil.
+func askOtherManagers[T any](ctx context.Context, s *clusterSession, ask func(context.Context, wire.Peer) *T) []*T {
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+	managers := s.peers.list()
+	answers := make([]*T, len(managers))
+	var calls sync.WaitGroup
+	for i, to := range managers {
+		if to.NodeID != s.node {
+			calls.Go(func() { answers[i] = ask(ctx, to) })
+		}
+	}
+	calls.Wait()
+	return slices.DeleteFunc(answers, func(a *T) bool { return a == nil })
+}
+
+// checkRecovery refuses --force-new-cluster on a manager that is behind another one that runs.
+func (s *clusterSession) checkRecovery(ctx context.Context) error {
+	if h := s.role.Load(); h != nil && h.Member.Leader() != "" {
+		if _, err := h.Member.Read(ctx); err == nil {
+			return nil // it has every acknowledged change
+		}
+	}
+	r, err := s.compare(ctx)
+	switch {
+	case err != nil:
+		return errkind.Errorf(errdefs.ErrUnavailable, "cannot compare this manager's state with the others', try again in a moment: %v", err)
+	case r.Better != "":
+		return errkind.Errorf(errdefs.ErrConflict, "manager %s has newer state, which a recovery here would lose: run this command there. "+
+			"To discard that state, stop that manager first", r.Better)
+	}
+	return nil
+}
+
+// watchRecovery keeps the result of [Membership.Recovery] current.
+func (s *clusterSession) watchRecovery(ctx context.Context) {
+	for ctx.Err() == nil {
+		_, identityChanged := s.credentials.identity.get()
+		if !s.credentials.isManager() {
+			s.recovery.set(nil)
+			select {
+			case <-identityChanged:
+			case <-ctx.Done():
+			}
+			continue
+		}
+		var r *Recovery
+		if h := s.role.Load(); h == nil || h.Member.Leader() == "" {
+			r, _ = s.compare(ctx) // without a result, no recovery is suggested
+		}
+		s.recovery.set(r)
+		_ = pace.Pause(ctx, comparePause) // or ctx has ended
+	}
+}
+
+// Recovery returns nil unless this node is a manager without a leader that has compared its state with the others'.
+func (m *Membership) Recovery() (r *Recovery) {
+	if s := m.session.Load(); s != nil {
+		r, _ = s.recovery.get()
+	}
+	return r
+}
+
+// Advice says what to do if the majority of the managers is lost. It is empty if r is nil.
+func (r *Recovery) Advice() string {
+	switch {
+	case r == nil:
+		return ""
+	case r.Better != "":
+		return fmt.Sprintf("manager %s has newer state than this one: if most managers are gone permanently, follow 'skep status' there", r.Better)
+	}
+	return "if most managers are gone permanently, continue with this one alone: skep swarm init --force-new-cluster"
+}
+
+// recoveryAdvice returns the advice as a line to append to an error.
+func (s *clusterSession) recoveryAdvice() string {
+	r, _ := s.recovery.get()
+	if r == nil {
+		return ""
+	}
+	return "\n" + r.Advice()
+}
