@@ -10,8 +10,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/moby/moby/api/types/swarm"
-
 	"skep/admin/api"
 	"skep/admin/engine/swarmstate"
 	"skep/pki/identity"
@@ -29,9 +27,7 @@ func autolocked(t *testing.T) (m *manager, key string) {
 	c.Spec.EncryptionConfig.AutoLockManagers = true
 	c.Spec.CAConfig.ForceRotate, c.RootCA.Forced = 1, 1
 	m.store.Write(t, func(tx *store.Tx) { tx.Update(c) })
-	var answer swarm.UnlockKeyResponse
-	m.ok(t, "GET", "/skep/swarm/unlock-key", "", &answer)
-	return m, answer.UnlockKey
+	return m, strings.TrimSpace(m.curl("GET /skep/swarm/unlock-key", "text/plain", "").Body.String())
 }
 
 // curl sends a request with curl's default content type.
@@ -90,18 +86,19 @@ func TestSwarmAdmin_ChecksItsInput(t *testing.T) {
 		route, body string
 		status      int
 	}{
-		"bare key":     {unlock, key, 200},
-		"BOM and CRLF": {unlock, "\ufeff" + key + "\r\n", 200},
-		"UTF-16":       {unlock, "\xff\xfe" + strings.Join(strings.Split(key+"\r\n", ""), "\x00") + "\x00", 200},
-		"JSON":         {unlock, `{"UnlockKey": "` + key + `"}`, 200},
-		"wrong key":    {unlock, identity.FormatUnlockKey(seal.NewSecret()), 401},
-		"empty":        {unlock, "", 400},
-		"truncated":    {unlock, key[:40], 400},
-		"broken JSON":  {unlock, `{"UnlockKey": "` + key, 400},
-		"oversized":    {unlock, key + strings.Repeat(" ", api.MaxKeyFile), 400},
-		"another node": {unlock + "?node=m2", key, 400},
-		"a spec":       {"POST /skep/swarm/rotate/ca", `{"CAConfig":{}}`, 400},
-		"a version":    {"POST /skep/swarm/rotate/worker-token?version=1", "", 400},
+		"bare key":      {unlock, key, 200},
+		"BOM and CRLF":  {unlock, "\ufeff" + key + "\r\n", 200},
+		"UTF-16":        {unlock, "\xff\xfe" + strings.Join(strings.Split(key+"\r\n", ""), "\x00") + "\x00", 200},
+		"JSON":          {unlock, `{"UnlockKey": "` + key + `"}`, 200},
+		"wrong key":     {unlock, identity.FormatUnlockKey(seal.NewSecret()), 401},
+		"empty":         {unlock, "", 400},
+		"truncated":     {unlock, key[:40], 400},
+		"broken JSON":   {unlock, `{"UnlockKey": "` + key, 400},
+		"oversized":     {unlock, key + strings.Repeat(" ", api.MaxKeyFile), 400},
+		"another node":  {unlock + "?node=m2", key, 400},
+		"a spec":        {"POST /skep/swarm/rotate/ca", `{"CAConfig":{}}`, 400},
+		"not a new key": {"POST /skep/swarm/rotate/unlock-key", key[:40], 400},
+		"a version":     {"POST /skep/swarm/rotate/worker-token?version=1", "", 400},
 	} {
 		if w := m.curl(c.route, "*/*", c.body); w.Code != c.status || strings.Contains(w.Body.String(), key[:30]) {
 			t.Errorf("%s: got %d %s, want %d without the key", name, w.Code, w.Body, c.status)
@@ -149,11 +146,11 @@ func TestSwarmAdmin_LocksWithTheCallersKeyAndNeverReplacesIt(t *testing.T) {
 }
 
 func TestSwarmAdmin_WithoutALeader(t *testing.T) {
-	m, key := autolocked(t)
+	m, _ := autolocked(t)
 	m.leaderless = true
 	for route, want := range map[string]string{
 		"GET /skep/swarm":               `"State":"unknown"`,
-		"GET /skep/swarm/unlock-key":    key,
+		"GET /skep/swarm/unlock-key":    "does not have a leader",
 		"GET /skep/swarm/tokens/worker": "does not have a leader",
 		"POST /skep/swarm/rotate/ca":    "does not have a leader",
 	} {

@@ -2,6 +2,7 @@ package engine_test
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"log/slog"
 	"net/http"
@@ -28,7 +29,9 @@ func TestUnlockKey_FollowsTheSpec(t *testing.T) {
 	key := func() string {
 		t.Helper()
 		var answer swarm.UnlockKeyResponse
-		m.ok(t, "GET", "/swarm/unlockkey", "", &answer)
+		if err := json.Unmarshal(m.curl("GET /swarm/unlockkey", "*/*", "").Body.Bytes(), &answer); err != nil {
+			t.Fatal(err)
+		}
 		return answer.UnlockKey
 	}
 	var version uint64

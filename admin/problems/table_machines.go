@@ -126,7 +126,7 @@ var machineGroups = []group{
 		},
 		{
 			Kind: RotatedKeyUnfetched, Severity: Warning, Subject: OfSwarm,
-			Sentence: "the rotation of the unlock key is unfinished: nobody has fetched the new key, so the previous one still unlocks the managers",
+			Sentence: "a rotation is unfinished: nobody has fetched the new unlock key, so the previous one still unlocks the managers",
 			Meaning:  "No response has delivered the new [unlock key](curl.md#rotate-the-unlock-key). Fetch it to finish the rotation.",
 		},
 		{

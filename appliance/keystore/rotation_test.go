@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"os"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -15,6 +16,7 @@ import (
 	"skep/store"
 	"skep/store/object"
 	"skep/store/storetest"
+	"skep/store/unlockkey"
 )
 
 // replica is a store that cannot confirm its state while it is behind.
@@ -213,6 +215,87 @@ func TestKeyRotation_GoesOnUntilAllIsSealedAnew(t *testing.T) {
 		stop()
 		if err := f.keys.Close(); err != nil {
 			t.Fatal(err)
+		}
+	})
+}
+
+// opensWith cuts the power, and reports whether key then opens the keystore. With nil it must open by itself.
+func (f *follower) opensWith(t *testing.T, key seal.Secret) bool {
+	t.Helper()
+	synctest.Wait()
+	disk := t.TempDir()
+	if err := os.CopyFS(disk, os.DirFS(f.dir)); err != nil {
+		t.Fatal(err)
+	}
+	keys, err := identity.Open(disk)
+	if key != nil && errors.Is(err, identity.ErrLocked) {
+		keys, err = identity.Unlock(disk, key)
+	} else if key != nil && err == nil {
+		t.Error("the keystore is not locked")
+	}
+	return err == nil && keys.Close() == nil
+}
+
+func TestRule_AKeyThatNobodyHasReceivedIsNeverTheOnlyKey(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFollower(t)
+		defer f.keys.Close()
+		first, second, third := seal.NewSecret(), seal.NewSecret(), seal.NewSecret()
+		defer f.follow(t, f.store)()
+		if f.set(t, first, 0); !f.opensWith(t, nil) {
+			t.Error("locked with a first key that is pending")
+		}
+		f.set(t, first, 7)
+		synctest.Wait()
+		if f.set(t, second, 0); !f.opensWith(t, first) || !f.opensWith(t, second) {
+			t.Error("one of the two keys does not open it")
+		}
+		if f.set(t, second, 9); f.opensWith(t, first) || !f.opensWith(t, second) {
+			t.Error("the previous key still opens it, or the new one does not")
+		}
+		f.set(t, third, 0)
+		synctest.Wait()
+		if f.set(t, first, 12); f.opensWith(t, third) || f.opensWith(t, second) || !f.opensWith(t, first) {
+			t.Error("a key that an operator has sent is not the only one")
+		}
+	})
+}
+
+func TestKeyRotation_LocksANewManagerWhileAKeyIsPending(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFollower(t)
+		defer f.keys.Close()
+		inEffect, pending := seal.NewSecret(), seal.NewSecret()
+		f.store.others = kek{key: inEffect, version: 7}
+		f.set(t, pending, 0)
+		defer f.follow(t, f.store)()
+		if f.opensWith(t, nil) || !f.opensWith(t, inEffect) || !f.opensWith(t, pending) {
+			t.Error("it is not locked with both keys")
+		}
+	})
+}
+
+func TestKeyRotation_FinishesWhenTheOperatorEntersThePendingKey(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFollower(t)
+		old, pending := seal.NewSecret(), seal.NewSecret()
+		stop := f.follow(t, f.store)
+		f.set(t, old, 1)
+		synctest.Wait()
+		f.set(t, pending, 0)
+		synctest.Wait()
+		stop()
+		err := f.keys.Close()
+		if err == nil {
+			f.keys, err = identity.Unlock(f.dir, pending)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer f.keys.Close()
+		defer f.follow(t, f.store)()
+		if f.opensWith(t, old) || !f.opensWith(t, pending) || unlockkey.Pending(f.store.Snapshot().Cluster()) {
+			t.Error("the rotation is unfinished")
 		}
 	})
 }

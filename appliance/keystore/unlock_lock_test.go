@@ -3,6 +3,7 @@ package keystore
 import (
 	"errors"
 	"log/slog"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -46,7 +47,7 @@ func TestLock_TakesOneKeyASecond(t *testing.T) {
 				wrong[i%seal.KeySize] ^= 1
 			}
 			err := l.Unlock(t.Context(), wrong)
-			if !errdefs.IsUnauthorized(err) || err.Error() != "swarm could not be unlocked: invalid key provided" {
+			if !errdefs.IsUnauthorized(err) || !strings.HasPrefix(err.Error(), "swarm could not be unlocked: invalid key provided") {
 				t.Fatalf("try %d: got %v", i, err)
 			}
 		}

@@ -13,6 +13,7 @@ import (
 	"skep/pki/backup"
 	"skep/pki/seal"
 	"skep/store/errkind"
+	"skep/store/unlockkey"
 	"skep/store/replica"
 )
 
@@ -31,6 +32,9 @@ func (m *Membership) BackupFor(ctx context.Context, w io.Writer, passphrase seal
 	p, err := m.Store(ctx)
 	if err != nil {
 		return err
+	}
+	if len(passphrase) == 0 {
+		unlockkey.AwaitConfirmation(ctx, p)
 	}
 	return managerrole.WriteBackup(w, p.Snapshot(), m.cfg.Keys.State(), passphrase, origin)
 }

@@ -157,7 +157,7 @@ func (s *clusterSession) watchRecovery(ctx context.Context) {
 			continue
 		}
 		var r *Recovery
-		if h := s.role.Load(); h == nil || h.Member.Leader() == "" {
+		if !s.hasLeader() {
 			r, _ = s.compare(ctx) // without a result, no recovery is suggested
 		}
 		s.recovery.set(r)
@@ -165,9 +165,14 @@ func (s *clusterSession) watchRecovery(ctx context.Context) {
 	}
 }
 
+func (s *clusterSession) hasLeader() bool {
+	h := s.role.Load()
+	return h != nil && h.Member.Leader() != ""
+}
+
 // Recovery returns nil unless this node is a manager without a leader that has compared its state with the others'.
 func (m *Membership) Recovery() (r *Recovery) {
-	if s := m.session.Load(); s != nil {
+	if s := m.session.Load(); s != nil && !s.hasLeader() {
 		r, _ = s.recovery.get()
 	}
 	return r

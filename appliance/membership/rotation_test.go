@@ -2,7 +2,12 @@ package membership_test
 
 import (
 	"errors"
+	"fmt"
+	"slices"
+	"strings"
 	"testing"
+
+	"github.com/moby/moby/api/types/swarm"
 
 	"skep/pki"
 	"skep/store"
@@ -84,4 +89,84 @@ func TestSwarm_ChangesItsRoot(t *testing.T) {
 	w2.start()
 	w.until("it came back", m1.sees(formed...))
 	w.until("as one of the others", w.trusts(m1, m1, m2, w1, w2))
+}
+
+// formManagers returns a swarm of n managers, all of which vote.
+func (w *world) formManagers(n int) (all []*node) {
+	for i := range n {
+		all = append(all, w.add(fmt.Sprint("m", i+1)))
+	}
+	all[0].init()
+	for _, m := range all[1:] {
+		m.join(all[0].tokens().Manager, all[0])
+	}
+	for _, m := range all {
+		w.until("all vote", func() bool { return m.Voters() == n })
+	}
+	return all
+}
+
+// shutAndAwait shuts a manager down, and waits until another one has noticed.
+func (w *world) shutAndAwait(n, witness *node) {
+	n.shut()
+	w.until(n.name+" is down", func() bool {
+		_, err := witness.Store(w.Context())
+		return err == nil && slices.ContainsFunc(witness.seen(), func(line string) bool { return strings.HasPrefix(line, n.name+" manager down") })
+	})
+}
+
+// The founder is the manager that is away, because it has its certificate from no request.
+func TestRule_AMajorityAlwaysFormsAQuorum(t *testing.T) {
+	needs.Slow(t)
+	w := &world{T: t}
+	all := w.formManagers(3)
+	m1, m2, m3 := all[0], all[1], all[2]
+	w.shutAndAwait(m1, m2)
+	for range 2 {
+		m2.rotate()
+		w.until("rotated", w.trusts(m2, m2, m3))
+	}
+	m3.shut()
+	m2.shut() // it starts without its state, which is only in its log
+	m2.start()
+	m1.start()
+	w.until("it has a certificate of the new root", w.trusts(m2, m1, m2))
+	w.until("it serves requests", func() bool {
+		_, err := m1.Store(t.Context())
+		return err == nil
+	})
+}
+
+func TestRule_NoAdviceLosesState(t *testing.T) {
+	needs.Slow(t)
+	w := &world{T: t}
+	all := w.formManagers(5)
+	ahead, behind := all[0], all[4]
+	behind.shut()
+	ahead.edit("m2", func(n *object.Node) { n.Spec.Labels = map[string]string{"kept": "yes"} })
+	for _, m := range all[1:4] {
+		m.shut()
+	}
+	w.until("the leader has stepped down", func() bool { return ahead.Recovery() != nil })
+	behind.start()
+	w.until("both have compared", func() bool { return ahead.Recovery() != nil && behind.Recovery() != nil })
+	if said := behind.Info(t.Context()).Error; strings.Contains(said, "force-new-cluster") || !strings.Contains(said, "manager m1 ") {
+		t.Errorf("the manager that is behind says: %s", said)
+	}
+	if advice := ahead.Recovery().Advice(); !strings.Contains(advice, "force-new-cluster") {
+		t.Errorf("the manager that is ahead says: %s", advice)
+	}
+	if _, err := behind.Init(t.Context(), swarm.InitRequest{ForceNewCluster: true}); err == nil || !strings.Contains(err.Error(), "manager m1 ") {
+		t.Errorf("the recovery of the manager that is behind: %v", err)
+	}
+	if _, err := ahead.Init(t.Context(), swarm.InitRequest{ForceNewCluster: true}); err != nil {
+		t.Fatal(err)
+	}
+	s, err := ahead.Replica()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if !slices.ContainsFunc(slices.Collect(s.Nodes.All()), func(n *object.Node) bool { return n.Spec.Labels["kept"] == "yes" }) {
+		t.Error("the change is lost")
+	}
 }

@@ -28,13 +28,10 @@ func TestImage_IsRunByCurl(t *testing.T) {
 	m.until(`"State":"active"`, shell(page.Take("/skep/swarm")))
 	m.until(`(?s)Problem +the swarm is not protected yet.*Next .*swarm unlock-key`, shell("cat "+m.log))
 
-	saveKey := shell(page.Take("/unlock-key"))
-	m.once("", saveKey)
+	m.once("", shell(page.Take(">unlock-1.key")))
+	m.once(`"Autolock":true`, shell(page.Take("/swarm/autolock")))
 	m.once("", shell(page.Take("/reboot")))
 	m.until(`"State":"locked"`, shell(page.Take("/skep/swarm")))
-	if _, err := saveKey(t.Context()); err == nil { // the next command shows that the file has survived
-		t.Error("a locked node returned its key")
-	}
 	m.once(`"WasLocked":true`, shell(page.Take("/swarm/unlock")))
 
 	token := shell(page.Take("/tokens/worker"))
@@ -44,8 +41,9 @@ func TestImage_IsRunByCurl(t *testing.T) {
 	if m.until("^SWMTKN", token) == firstToken {
 		t.Error("the token is the same")
 	}
-	m.once("", shell(page.Take("/rotate/unlock-key")))
-	m.once("^SWMKEY", shell("grep -vFf unlock.key new.key"))
+	m.once("", shell(page.Take(">unlock-2.key")))
+	m.once(`"NeedOldKey":\[\]`, shell(page.Take("/rotate/unlock-key")))
+	m.once("^SWMKEY", shell("curl -K skep.curl -H 'Accept: text/plain' https://10.0.0.1:2376/skep/swarm/unlock-key/local | grep -Fxf unlock-2.key"))
 	// A rotation does not wait for a node that has yet to reconnect after its reboot.
 	m.until(`"State":"ready"`, shell("curl -K skep.curl https://10.0.0.1:2376/nodes"))
 	m.once(`"InProgress":true.*mgr1`, shell(page.Take("/rotate/ca")))

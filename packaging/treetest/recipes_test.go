@@ -16,7 +16,6 @@ func TestDocs_RecipesAreScripts(t *testing.T) {
 	for _, script := range []string{
 		"appliance/e2e/swarmtest/testdata/swarm/recipes.txtar", "appliance/e2e/swarmtest/testdata/swarm/aside.txtar", "appliance/e2e/swarmtest/testdata/reset.txtar",
 		"appliance/e2e/swarmtest/testdata/swarm/fixedaddress.txtar", "appliance/e2e/swarmtest/testdata/swarm/wrongroot.txtar", "appliance/e2e/swarmtest/testdata/swarm/faileddisk.txtar",
-		"appliance/e2e/swarmtest/testdata/swarm/old-snapshot.txtar",
 	} {
 		text, err := os.ReadFile(script)
 		if err != nil {

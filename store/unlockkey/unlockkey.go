@@ -7,9 +7,11 @@ package unlockkey
 import (
 	"bytes"
 	"cmp"
+	"context"
 	"encoding/hex"
 	"slices"
 	"strings"
+	"time"
 
 	"skep/pki/seal"
 	"skep/store"
@@ -19,6 +21,9 @@ import (
 
 // Unlocked is the value of [labelspec.UnlockKeys] on a manager that starts without a key.
 const Unlocked = "none"
+
+// confirmTimeout limits [AwaitConfirmation].
+const confirmTimeout = 2 * time.Second
 
 // Pending reports whether the swarm has a key that nobody has received. c may be nil.
 func Pending(c *object.Cluster) bool { return c != nil && len(c.UnlockKey) > 0 && c.KEKVersion == 0 }
@@ -44,6 +49,20 @@ func Confirm(tx *store.Tx, key seal.Secret) {
 		c = c.Clone().(*object.Cluster)
 		Set(c, key, tx.Base().Index)
 		tx.Update(c)
+	}
+}
+
+// AwaitConfirmation waits briefly while a key is pending. A delivery is confirmed after its response, so the same
+// user's next request may arrive first.
+func AwaitConfirmation(ctx context.Context, p store.Proposer) {
+	ctx, cancel := context.WithTimeout(ctx, confirmTimeout)
+	defer cancel()
+	for now := p.Since(0); Pending(now.Snapshot.Cluster()); now = p.Since(0) {
+		select {
+		case <-now.Changed:
+		case <-ctx.Done():
+			return
+		}
 	}
 }
 

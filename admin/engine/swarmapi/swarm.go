@@ -3,6 +3,7 @@ package swarmapi
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"reflect"
@@ -20,6 +21,7 @@ import (
 	"skep/store"
 	"skep/store/errkind"
 	"skep/store/object"
+	"skep/store/replica"
 )
 
 // ClusterAPI serves the routes of the swarm itself and of its nodes.
@@ -65,9 +67,17 @@ func (a *ClusterAPI) Current(ctx context.Context) (*object.Cluster, error) {
 		return nil
 	})
 	if err != nil {
-		return nil, err
+		return nil, asFailedRead(err)
 	}
 	return current.Cluster(), nil
+}
+
+// asFailedRead rewords the failure of a write that only served to read the current state.
+func asFailedRead(err error) error {
+	if errors.Is(err, replica.ErrUnknownOutcome) {
+		return errkind.Errorf(errdefs.ErrUnavailable, "a majority of the managers has not confirmed the current state in time: check 'skep status', and try again")
+	}
+	return err
 }
 
 func (a *ClusterAPI) inspectSwarm(w http.ResponseWriter, r *http.Request) error {

@@ -26,12 +26,8 @@ import (
 // previous one in three steps: the managers accept both, a response delivers the new one, and the managers drop the
 // previous one. Package unlockkey has the rules.
 
-const (
-	// followTimeout limits the wait for running managers to follow a change of the key.
-	followTimeout = 5 * time.Second
-	// confirmTimeout limits the wait for a delivery that has just ended to be recorded.
-	confirmTimeout = 2 * time.Second
-)
+// followTimeout limits the wait for running managers to follow a change of the key.
+const followTimeout = 5 * time.Second
 
 // getUnlockKey replies with an empty key if autolock is off.
 func (a *ClusterAPI) getUnlockKey(w http.ResponseWriter, r *http.Request) error {
@@ -62,7 +58,7 @@ func (a *ClusterAPI) SendUnlockKey(w http.ResponseWriter, r *http.Request, write
 		return nil
 	})
 	if err != nil {
-		return err
+		return asFailedRead(err)
 	}
 	s, err := a.awaitManagers(r.Context(), c.UnlockKey)
 	switch {
@@ -103,8 +99,9 @@ func (a *ClusterAPI) awaitManagers(ctx context.Context, key seal.Secret) (*store
 
 // awaitConfirmation lets a rotation that has just been delivered finish. The next one would otherwise keep its key.
 func (a *ClusterAPI) awaitConfirmation(ctx context.Context) {
-	// The caller's next step reports a missing quorum.
-	_, _ = a.State.Await(ctx, confirmTimeout, func(s *store.Snapshot) bool { return !unlockkey.Pending(s.Cluster()) })
+	if p, err := a.Swarm.Store(ctx); err == nil { // the caller's next step reports an error
+		unlockkey.AwaitConfirmation(ctx, p)
+	}
 }
 
 // BeginKeyRotation creates a new unlock key, for [ClusterAPI.SendUnlockKey].

@@ -207,7 +207,7 @@ func TestReenrol_RefusesEverybodyElse(t *testing.T) {
 			"removed":         asked(t, gone),
 			"revoked":         asked(t, v),
 			"another swarm":   asked(t, alien),
-			"long chain":      {CSR: good.CSR, Chain: bytes.Repeat(good.Chain, 17), Signature: good.Signature},
+			"long chain":      {CSR: good.CSR, Chain: bytes.Repeat(good.Chain, 1000), Signature: good.Signature},
 			"clock":           {CSR: good.CSR, Chain: good.Chain, Signature: good.Signature, Clock: time.Now().Add(-2 * time.Hour)},
 		}
 		i := 0

@@ -96,7 +96,7 @@ func TestRotation_MakesANewRootTheOnlyOne(t *testing.T) {
 	})
 }
 
-const retirement = 30 * 24 * time.Hour
+const retirement = pki.DefaultExpiry + pki.Grace
 
 // TestRotation_AsksAFewAtATime: 30 nodes per 3 s.
 func TestRotation_AsksAFewAtATime(t *testing.T) {
