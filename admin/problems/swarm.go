@@ -271,8 +271,11 @@ func unfetchedKey(f Facts) []Problem {
 
 func oldKeys(f Facts) (all []Problem) {
 	for _, n := range f.NeedOldKey {
-		all = append(all, New(OldUnlockKey, name(n)).OnNode(name(n)).
-			WithHint(fmt.Sprintf("on %s: skep swarm unlock  # with the previous key; keep that key until this problem is gone", name(n))))
+		hint := "on %s: skep swarm unlock  # with the previous key; keep that key until this problem is gone"
+		if n.Status.State == swarm.NodeStateReady {
+			hint = "on %s: skep status  # it may be unable to write to its disk; keep the previous key until this problem is gone"
+		}
+		all = append(all, New(OldUnlockKey, name(n)).OnNode(name(n)).WithHint(fmt.Sprintf(hint, name(n))))
 	}
 	return all
 }

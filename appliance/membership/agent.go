@@ -115,8 +115,14 @@ func (s *clusterSession) takeSwarm(_ context.Context, received wire.Swarm) error
 		s.problem.set(nil)
 	}
 	changed := len(received.Managers) > 0 && s.peers.set(received.Managers)
-	if st := s.cfg.Keys.State(); changed || received.Epoch > st.Epoch || (len(received.Roots) > 0 && !slices.Equal(received.Roots, st.Roots)) {
+	st := s.cfg.Keys.State()
+	hasNewRoots := len(received.Roots) > 0 && !slices.Equal(received.Roots, st.Roots)
+	if changed || received.Epoch > st.Epoch || hasNewRoots {
 		if err := s.saveSwarm(received); err != nil {
+			// The leader does not repeat this message. A renewal is retried until the disk has space, and stores the roots.
+			if hasNewRoots || s.mustRenew(received) {
+				s.credentials.requestRenewal()
+			}
 			return err
 		}
 	}

@@ -14,7 +14,6 @@ import (
 	"skep/appliance/wire/control"
 	"skep/pki"
 	"skep/store/errkind"
-	"skep/store/pace"
 	"skep/store/replica"
 )
 
@@ -148,20 +147,24 @@ func (s *clusterSession) checkRecovery(ctx context.Context) error {
 func (s *clusterSession) watchRecovery(ctx context.Context) {
 	for ctx.Err() == nil {
 		_, identityChanged := s.credentials.identity.get()
-		if !s.credentials.isManager() {
-			s.recovery.set(nil)
-			select {
-			case <-identityChanged:
-			case <-ctx.Done():
-			}
-			continue
+		var leaderChanged, roleEnded <-chan struct{}
+		if h := s.role.Load(); h != nil {
+			leaderChanged, roleEnded = h.Member.LeaderChanged(), h.Ended()
 		}
 		var r *Recovery
-		if !s.hasLeader() {
+		var again <-chan time.Time
+		if s.credentials.isManager() && (leaderChanged == nil || !s.hasLeader()) {
 			r, _ = s.compare(ctx) // without a result, no recovery is suggested
+			again = time.After(comparePause)
 		}
 		s.recovery.set(r)
-		_ = pace.Pause(ctx, comparePause) // or ctx has ended
+		select {
+		case <-again:
+		case <-identityChanged:
+		case <-leaderChanged:
+		case <-roleEnded:
+		case <-ctx.Done():
+		}
 	}
 }
 

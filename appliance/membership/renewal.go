@@ -245,11 +245,15 @@ func (c *credentials) issue(ctx context.Context, csr []byte) (certificate, roots
 	return reply.Certificate, reply.Roots, nil
 }
 
-// isOfFormerRoot reports whether the node no longer trusts the root that has issued its own certificate.
+// isOfFormerRoot reports whether the node's own certificate leads to none of the roots that it trusts.
 func (c *credentials) isOfFormerRoot() bool {
 	id := c.current()
-	_, issuerKey := pki.Issuer([]*x509.Certificate{id.Certificate.Leaf}, id.Roots)
-	return issuerKey == nil
+	chain, err := pki.ParseChain(c.keys.State().Certificate)
+	if err == nil {
+		_, err = pki.Verify(chain, id.Roots, time.Now())
+	}
+	_, isUntrusted := errors.AsType[x509.UnknownAuthorityError](err)
+	return isUntrusted
 }
 
 // expired reports whether the certificate has ended, or has not begun.
@@ -298,7 +302,7 @@ func (c *credentials) reenrol(ctx context.Context, csr []byte) (certificate, roo
 	})
 	if errdefs.IsPermissionDenied(err) {
 		c.refusal.set(fmt.Errorf("the swarm has a leader, but no longer accepts this node's certificate, as after a restore from an old VM snapshot or disk image. "+
-			"Run 'skep --context NAME -H HOST swarm leave --force' with that machine as HOST (volumes are kept), then remove node %s on a manager, and join again (%w)", st.NodeID, err))
+			"Run 'skep --context NAME -H HOST swarm leave --force' with that machine as HOST (volumes are kept), then 'skep node demote %s; skep node rm --force %[1]s' on a manager, and join again (%w)", st.NodeID, err))
 	}
 	if err != nil {
 		return nil, nil, err

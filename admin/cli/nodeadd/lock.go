@@ -46,14 +46,16 @@ func (r *run) setKey(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if r.swarm.state.autolock {
+	var state api.SwarmState
+	stateErr := apiclient.Get(ctx, r.swarm.manager, "/skep/swarm", &state)
+	if r.swarm.state.autolock && !state.AwaitsKey {
 		current, err := r.swarm.manager.SwarmGetUnlockKey(ctx)
 		if err != nil {
 			return err
 		}
 		return r.handOver(current.Key, saved)
 	}
-	if err := apiclient.Get(ctx, r.swarm.manager, "/skep/swarm", new(api.SwarmState)); errors.Is(err, apiclient.ErrNoRoute) {
+	if errors.Is(stateErr, apiclient.ErrNoRoute) {
 		return errors.New("this manager's version of Skep does not accept an unlock key from the client: run 'skep swarm update --autolock' first")
 	}
 	key := saved // from an interrupted run

@@ -127,6 +127,9 @@ func (h *Role) certificate() (tls.Certificate, error) {
 // called once, after [Role.Run] has returned.
 func (h *Role) MarkEnded() { close(h.over) }
 
+// Ended returns a channel that closes at [Role.MarkEnded].
+func (h *Role) Ended() <-chan struct{} { return h.over }
+
 // Run runs the replica and what belongs to it, and the loops of beside. end cancels ctx
 // for a reason.
 func (h *Role) Run(ctx context.Context, end context.CancelCauseFunc, beside ...func(context.Context) error) error {
