@@ -2,6 +2,7 @@ package membership_test
 
 import (
 	"bytes"
+	"errors"
 	"os"
 	"slices"
 	"strings"
@@ -11,9 +12,12 @@ import (
 
 	"skep/pki"
 	"skep/pki/backup"
+	"skep/pki/identity"
+	"skep/pki/seal"
 	"skep/store"
 	"skep/store/needs"
 	"skep/store/object"
+	"skep/store/unlockkey"
 )
 
 const passphrase = "correct horse battery staple"
@@ -103,4 +107,40 @@ func TestRestore_ReadsFormat1(t *testing.T) {
 	if err != nil || s.Nodes != 5 || s.Services != 1 || len(s.Managers) != 3 || n.NodeID() != "" {
 		t.Errorf("got %+v, %v", s, err)
 	}
+}
+
+func TestRestore_LocksOnlyWithAKeyThatTheUserHas(t *testing.T) {
+	w := &world{T: t}
+	m1, key := w.add("m1"), seal.NewSecret()
+	m1.init()
+	m1.editCluster(func(s *store.Snapshot, c *object.Cluster) { unlockkey.Set(c, key, s.Index) })
+	var withKey, withPassphrase bytes.Buffer
+	if err := errors.Join(m1.Backup(t.Context(), &withKey, nil), m1.Backup(t.Context(), &withPassphrase, []byte(passphrase))); err != nil {
+		t.Fatal(err)
+	}
+	for given, file := range map[string]*bytes.Buffer{identity.FormatUnlockKey(key): &withKey, passphrase: &withPassphrase} {
+		m1.shut()
+		m1.dir = t.TempDir()
+		m1.start()
+		if _, err := m1.Restore(t.Context(), file, backup.RestoreOptions{Key: []byte(given)}); err != nil {
+			t.Fatal(err)
+		}
+		if isPending := unlockkey.Pending(m1.snapshot().Cluster()); isPending != (given == passphrase) {
+			t.Errorf("with the passphrase %t, the key is pending: %t", given == passphrase, isPending)
+		}
+	}
+}
+
+func TestRecovery_KeepsAnUnlockKeyThatTheLogHasLost(t *testing.T) {
+	w := &world{T: t}
+	m1, ofDisk := w.add("m1"), seal.NewSecret()
+	m1.init()
+	m1.editCluster(func(s *store.Snapshot, c *object.Cluster) { unlockkey.Set(c, seal.NewSecret(), s.Index) })
+	if err := m1.keys.Lock(ofDisk, m1.snapshot().Index+100); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := m1.Init(t.Context(), swarm.InitRequest{ForceNewCluster: true}); err != nil {
+		t.Fatal(err)
+	}
+	w.until("the swarm has the key of the disk", func() bool { return bytes.Equal(m1.snapshot().Cluster().UnlockKey, ofDisk) })
 }

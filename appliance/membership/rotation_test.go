@@ -18,6 +18,11 @@ import (
 // rotate asks for a new root.
 func (n *node) rotate() {
 	n.t.Helper()
+	n.editCluster(func(_ *store.Snapshot, c *object.Cluster) { c.Spec.CAConfig.ForceRotate++ })
+}
+
+func (n *node) editCluster(edit func(*store.Snapshot, *object.Cluster)) {
+	n.t.Helper()
 	for {
 		p, err := n.Store(n.t.Context())
 		if err != nil {
@@ -25,7 +30,7 @@ func (n *node) rotate() {
 		}
 		tx := store.Begin(p.Snapshot())
 		c := p.Snapshot().Cluster().Clone().(*object.Cluster)
-		c.Spec.CAConfig.ForceRotate++
+		edit(tx.Base(), c)
 		tx.Update(c)
 		if _, err = p.Propose(n.t.Context(), tx); err == nil {
 			return

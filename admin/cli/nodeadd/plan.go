@@ -137,8 +137,12 @@ func makePlans(machines []facts, s swarmState, o options) []plan {
 
 // isMachineOf keeps a worker from being recorded as a manager because it says so. It would then get the unlock key.
 func (f facts) isMachineOf(n *swarm.Node) bool {
-	reported := pki.MachineKey(n.Description.Engine.Labels[labelspec.MachineKey])
-	return f.overSSH || reported == "" || reported.Fingerprint() == f.fingerprint
+	return f.overSSH || n.Description.Engine.Labels[labelspec.MachineKey] == "" || f.hasKeyOf(n)
+}
+
+// hasKeyOf reports whether the machine has the key that a node has reported, as it does after 'swarm leave'.
+func (f facts) hasKeyOf(n *swarm.Node) bool {
+	return pki.MachineKey(n.Description.Engine.Labels[labelspec.MachineKey]).Fingerprint() == f.fingerprint
 }
 
 const renameAdvice = "Give each machine its own host name, with 'hostnamectl set-hostname NAME; systemctl try-restart skep' or the node file's 'hostname'"

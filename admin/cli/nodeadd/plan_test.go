@@ -85,3 +85,12 @@ func TestAdvertised(t *testing.T) {
 		}
 	}
 }
+
+func TestHasKeyOf_TellsARejoinedMachineFromAReflashedOne(t *testing.T) {
+	const key = pki.MachineKey("a2V5")
+	old := member("m1", "10.0.0.1", swarm.NodeRoleManager, swarm.NodeStateDown)
+	old.Description.Engine.Labels = map[string]string{labelspec.MachineKey: string(key)}
+	if rejoined, reflashed := (facts{fingerprint: key.Fingerprint()}), (facts{fingerprint: "other"}); !rejoined.hasKeyOf(&old) || reflashed.hasKeyOf(&old) {
+		t.Error("it does not tell them apart")
+	}
+}

@@ -57,7 +57,7 @@ func (r *run) confirmReplacement(ctx context.Context, m *machine) error {
 	switch {
 	case r.options.replace, r.docker.In().IsTerminal() && apiclient.Agrees(r.docker, question):
 		m.confirmed = old.ID
-		m.hasNewKey = !m.facts.isMachineOf(old)
+		m.hasNewKey = !m.facts.hasKeyOf(old)
 	case m.plan.entry != nil: // it has joined, so the old entry is in nobody's way
 		m.say("keeping the old entry; --replace removes it")
 	default:
