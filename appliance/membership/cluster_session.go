@@ -186,7 +186,7 @@ func (m *Membership) newClusterSession() (*clusterSession, error) {
 	s.agent = s.newAgent()
 	s.credentials = &credentials{
 		keys: m.cfg.Keys, peers: s.peers, dialer: m.dialer, agent: s.agent, link: &s.link, leading: s.leading, logger: m.cfg.Logger,
-		recognise: s.recognise, renewal: make(chan struct{}, 1),
+		recognise: s.recognise, renewal: make(chan struct{}, 1), adopting: make(chan struct{}, 1),
 	}
 	s.reports = &reports{
 		node: s.node, began: s.began, hosts: m.cfg.Hosts, routed: m.cfg.Routed,

@@ -21,6 +21,7 @@ import (
 	"skep/appliance/wire/control"
 	"skep/pki/identity"
 	"skep/store"
+	"skep/store/replica"
 )
 
 // Config is what a membership needs before the rest of the node is there; all of it
@@ -43,6 +44,8 @@ type Config struct {
 	HasVolume func(ctx context.Context, name string) bool
 	// AwaitClock is called before the node issues its own certificate for a new or restored swarm. It may be nil.
 	AwaitClock func(context.Context)
+	// EditReplica lets a simulation replace the replica's stores. It may be nil.
+	EditReplica func(*replica.Config)
 }
 
 // Parts are the parts of the node that a membership drives. Executor and Describe are
@@ -143,7 +146,7 @@ func New(c Config) *Membership {
 	m := &Membership{cfg: c, running: make(chan struct{}), calls: make(chan *call), settled: make(chan struct{}), made: time.Now()}
 	m.addressing = &addressing{file: c.File, links: c.Links, keys: c.Keys, logger: c.Logger, cardsPath: c.path(cardsFile)}
 	m.cards.set(address.LoadCards(m.cardsPath))
-	m.entrance = &entrance{cfg: c, addressing: m.addressing, replicas: &managerrole.RaftDir{Root: c.Dir, Keys: c.Keys, Logger: c.Logger}}
+	m.entrance = &entrance{cfg: c, addressing: m.addressing, replicas: &managerrole.RaftDir{Root: c.Dir, Keys: c.Keys, Edit: c.EditReplica, Logger: c.Logger}}
 	if c.File.Join != nil {
 		m.joinedAt = c.File.Join.Managers
 	}

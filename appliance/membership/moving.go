@@ -10,6 +10,7 @@ import (
 
 	"skep/admin/config"
 	"skep/appliance/membership/address"
+	"skep/appliance/wire/control"
 	"skep/pki/identity"
 	"skep/store/pace"
 )
@@ -96,6 +97,9 @@ func (ad *addressing) chooser() *address.Chooser {
 
 // listenUDP opens a UDP port at the address of the control port.
 func (ad *addressing) listenUDP(ctx context.Context, port uint16) (*net.UDPConn, error) {
+	if control.NetworkOf(ctx) != nil {
+		return nil, errors.ErrUnsupported // a simulated network has no UDP
+	}
 	at, err := ad.current(ctx)
 	if err != nil {
 		return nil, err

@@ -10,7 +10,6 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"slices"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -40,7 +39,8 @@ type credentials struct {
 
 	identity watched[*control.Identity]
 	// adopting is held while identity is read from the keystore, so that an older reading never replaces a newer one.
-	adopting sync.Mutex
+	// It is a channel of size 1, because simulated time would stand still while a mutex waits for a paused disk.
+	adopting chan struct{}
 	// renewal requests a new certificate; size 1.
 	renewal chan struct{}
 	// refusal is set while the leader refuses to replace a certificate that no longer works.
@@ -51,8 +51,8 @@ type credentials struct {
 
 // adopt takes the keystore's certificate for the node's own.
 func (c *credentials) adopt() error {
-	c.adopting.Lock()
-	defer c.adopting.Unlock()
+	c.adopting <- struct{}{}
+	defer func() { <-c.adopting }()
 	st := c.keys.State()
 	cert, roots, err := st.TLS()
 	if err != nil {

@@ -9,6 +9,7 @@ import (
 
 	"skep/appliance/membership/managerrole"
 	"skep/appliance/wire"
+	"skep/appliance/wire/control"
 	"skep/pki/identity"
 	"skep/store/ident"
 )
@@ -37,7 +38,7 @@ func (s *clusterSession) listen(ctx context.Context) (net.Listener, error) {
 			return nil, err
 		}
 	}
-	l, err := (&net.ListenConfig{}).Listen(ctx, "tcp", a.Listen.String())
+	l, err := control.Listen(ctx, a.Listen)
 	if err != nil {
 		return nil, unfit(fmt.Errorf("control port: %w", err))
 	}

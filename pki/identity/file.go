@@ -16,6 +16,8 @@ const tempSuffix = ".tmp"
 type directory struct {
 	dir  *os.File // for fsync and flock
 	root *os.Root // confines file access to the directory
+
+	intercept func(name string) error // see [Keystore.InterceptWrites]
 }
 
 func openDirectory(path string) (f directory, err error) {
@@ -66,6 +68,9 @@ func (f directory) replace(name string, b []byte) error {
 }
 
 func (f directory) write(name string, b []byte) error {
+	if err := f.beforeWrite(name); err != nil {
+		return err
+	}
 	file, err := f.root.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
 	if err != nil {
 		return err
@@ -92,6 +97,9 @@ func (f directory) renameDamaged(name string) error {
 
 // remove removes a file durably.
 func (f directory) remove(name string) error {
+	if err := f.beforeWrite(""); err != nil {
+		return err
+	}
 	if err := f.root.Remove(name); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err
 	}

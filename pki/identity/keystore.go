@@ -7,7 +7,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"sync"
 
 	"skep/pki/seal"
 )
@@ -58,7 +57,7 @@ type Keystore struct {
 	directory               // holds a file lock on the directory, unrelated to autolock
 	ring      *seal.Keyring // over state.DEKs
 
-	mu    sync.Mutex // guards what follows, and the files
+	mu    mutex // guards what follows, and the files
 	kek   seal.Secret
 	state State
 	// second is another key that opens a locked keystore, or nil. secondGiven is set if the operator has entered it.
@@ -159,7 +158,7 @@ func open(dir string, load func(*Keystore) error) (*Keystore, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open keystore: %w", err)
 	}
-	k := &Keystore{directory: f}
+	k := &Keystore{directory: f, mu: make(mutex, 1)}
 	if err = lockDir(f.dir); err != nil {
 		_ = k.Close()
 		return nil, fmt.Errorf("open keystore: another process uses %s: %w", dir, err)

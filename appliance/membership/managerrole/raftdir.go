@@ -20,6 +20,8 @@ type RaftDir struct {
 	// Keys has the name of the replica in use, and the keys that seal it.
 	Keys   *identity.Keystore
 	Logger *slog.Logger
+	// Edit lets a simulation change the configuration of each replica. It may be nil.
+	Edit func(*replica.Config)
 }
 
 // Path returns the directory that has the replicas.
@@ -32,10 +34,14 @@ func (d *RaftDir) ReplicaDir(raftID string) string { return filepath.Join(d.Path
 
 // Replica returns the configuration of a replica on this node's disk.
 func (d *RaftDir) Replica(raftID string, st identity.State) replica.Config {
-	return replica.Config{
+	c := replica.Config{
 		Dir: d.ReplicaDir(raftID), ID: raftID, NodeID: st.NodeID, ClusterID: st.ClusterID,
 		Keyring: d.Keys.Keyring(), Logger: d.Logger,
 	}
+	if d.Edit != nil {
+		d.Edit(&c)
+	}
+	return c
 }
 
 // Check checks that the replica's directory exists: a replica that has lost its

@@ -163,7 +163,7 @@ func SwarmAt(ctx context.Context, addr string) string {
 func shake(ctx context.Context, dial dialFunc, in *links, addr string, cfg *tls.Config) (*tls.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, dialTime)
 	defer cancel()
-	raw, err := dial(ctx, "tcp", addr)
+	raw, err := dialOf(ctx, dial)(ctx, "tcp", addr)
 	if err != nil {
 		return nil, err
 	}
