@@ -8,7 +8,7 @@ export GOFLAGS += -trimpath -gcflags=all=-dwarf=false
 NOT_INLINED = skep/admin/cli github.com/docker/cli/cli/command go.opentelemetry.io/otel/sdk github.com/gogo/protobuf github.com/russross/blackfriday
 GOFLAGS += $(foreach p,$(NOT_INLINED),'-gcflags=$(p)/...=-l -dwarf=false')
 
-.PHONY: help ci nightly build clients image packages install demo check test test-full test-plain test-nodes test-race test-image test-clients test-volumes test-sites test-setup test-migrate test-projects test-upgrades test-declarative test-tools walk walk-sim compare soak chaos bench reference lint fuzz
+.PHONY: help ci nightly build clients image packages install demo check test test-full test-plain test-nodes test-race test-image test-clients test-volumes test-sites test-setup test-migrate test-projects test-upgrades test-declarative test-tools walk walk-sim rotations compare soak chaos bench reference lint fuzz
 
 build: ## bin/skep, static, with the program that containers start from in it
 	@packaging/scripts/build
@@ -105,6 +105,9 @@ walk: $(if $(SKEP_BINARY),,build) ## a random operator and faults on real nodes:
 
 walk-sim: ## the same walk in simulated time: SEEDS (5000) short ones, or a SEED, or a SCRIPT; and every short sequence of deploys
 	.ci/walk-sim
+
+rotations: ## every rotation of keys and certificates against a fault at each step, in simulated time: SEEDS (10000), or a SEED
+	go test -v -timeout 0 -tags "$$(cat packaging/scripts/tags)" ./appliance/membership/rotationtest -seed $(or $(SEED),1) -seeds $(or $(SEEDS),$(if $(SEED),1,10000))
 
 compare: build ## the same containers, services and requests on a node and on Debian's dockerd
 	.ci/compare
