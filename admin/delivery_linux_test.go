@@ -1,12 +1,12 @@
 package admin_test
 
 import (
-	"context"
 	"io"
 	"log/slog"
 	"net"
 	"net/http"
 	"path/filepath"
+	"sync"
 	"testing"
 
 	"skep/admin"
@@ -41,10 +41,9 @@ func TestDeliver_SucceedsOnlyIfTheClientHasReadTheResponse(t *testing.T) {
 					return err
 				})
 			})}
-			ctx, stop := context.WithCancel(t.Context())
-			stopped := make(chan error)
-			go func() { stopped <- server.Run(ctx) }()
-			defer func() { stop(); <-stopped }()
+			var serving sync.WaitGroup
+			serving.Go(func() { _ = server.Run(t.Context()) })
+			t.Cleanup(serving.Wait)
 
 			conn, err := net.Dial("unix", path)
 			if err != nil {

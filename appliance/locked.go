@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"os"
 	"strings"
+	"sync"
 
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/swarm"
@@ -18,6 +19,7 @@ import (
 	"skep/admin/problems"
 	"skep/appliance/hostos"
 	"skep/appliance/keystore"
+	"skep/appliance/membership"
 	"skep/exec/containers/record"
 	"skep/pki/identity"
 	"skep/pki/seal"
@@ -44,10 +46,8 @@ func (n *node) runLocked(ctx context.Context, why error) error {
 	}
 	n.logger.WarnContext(ctx, "the swarm is locked: unlock it with 'docker swarm unlock'", "hint", hint)
 	return run(ctx, append(n.lockedParts(), part{"node", func(ctx context.Context) error {
-		select {
-		case <-ctx.Done():
+		if n.member.keys = n.awaitUnlock(ctx, l); n.member.keys == nil {
 			return nil
-		case n.member.keys = <-l.Opened():
 		}
 		if err := n.openUnlocked(ctx); err != nil {
 			return err
@@ -55,6 +55,21 @@ func (n *node) runLocked(ctx context.Context, why error) error {
 		l.Booted()
 		return n.runUntilShutdown(ctx, n.parts())
 	}}))
+}
+
+// awaitUnlock returns the open keystore, or nil if ctx ends first. Meanwhile the other managers see that this one runs.
+func (n *node) awaitUnlock(ctx context.Context, l *keystore.Lock) *identity.Keystore {
+	var serving sync.WaitGroup
+	defer serving.Wait()
+	locked, cancel := context.WithCancel(ctx)
+	defer cancel()
+	serving.Go(func() { membership.ServeUnready(locked, n.machine.dir.Path()) })
+	select {
+	case <-ctx.Done():
+		return nil
+	case keys := <-l.Opened():
+		return keys
+	}
 }
 
 // openLockedAPI starts the API of a locked node. It writes to a separate audit log, because the keys of the normal

@@ -146,3 +146,14 @@ func TestUnlockKey_IsNotDeliveredUntilItOpensAMajority(t *testing.T) {
 		}
 	})
 }
+
+func TestAutolock_IsNotReportedOffWhileAMajorityNeedsItsKey(t *testing.T) {
+	m, _ := autolocked(t)
+	m.addManager(t, "full", swarm.NodeStateDown, m.store.Snapshot().Cluster().UnlockKey)
+	for range 2 {
+		status, _, body := m.call(t, "POST", fmt.Sprint("/swarm/update?version=", m.store.Snapshot().Cluster().Version.Index), `{"EncryptionConfig":{"AutoLockManagers":false}}`)
+		if status != http.StatusServiceUnavailable {
+			t.Errorf("got %d %s", status, body)
+		}
+	}
+}

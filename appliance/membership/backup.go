@@ -13,8 +13,8 @@ import (
 	"skep/pki/backup"
 	"skep/pki/seal"
 	"skep/store/errkind"
-	"skep/store/unlockkey"
 	"skep/store/replica"
+	"skep/store/unlockkey"
 )
 
 // Backup writes the swarm's state, with every acknowledged change. Without a passphrase

@@ -10,7 +10,6 @@ import (
 	"skep/appliance/membership/managerrole"
 	"skep/appliance/wire"
 	"skep/pki/seal"
-	"skep/store/pace"
 	"skep/store/raftlog"
 	"skep/store/replica"
 )
@@ -63,12 +62,22 @@ func (s *clusterSession) runManagerRole(ctx context.Context) error {
 				s.cfg.Logger.ErrorContext(ctx, "cannot be a manager", "err", err)
 			}
 			s.unfit.set(err)
-			_ = pace.Pause(ctx, maxRetry) // or ctx has ended
+			s.awaitRetry(ctx, err)
 		default:
 			return err
 		}
 	}
 	return nil //nolint:nilerr // ctx has ended
+}
+
+// awaitRetry pauses after the manager role did not begin. A replica on a full disk is intact, and may be the newest.
+func (s *clusterSession) awaitRetry(ctx context.Context, why error) {
+	ctx, cancel := context.WithTimeout(ctx, maxRetry)
+	defer cancel()
+	if managerrole.IsDiskFull(why) {
+		ServeUnready(ctx, s.cfg.Dir)
+	}
+	<-ctx.Done()
 }
 
 // unfitError says why the manager role did not begin. Nothing was changed, so it can be
@@ -90,7 +99,7 @@ func WayOut(err error, dir string) error {
 		return err
 	}
 	return fmt.Errorf("%w\nThis manager's Raft data is in %s. Start the other managers, so that this one can get the state from them. "+
-		"If there are none, restore the directory from a backup.", err, dir)
+		"If there are none, restore the directory from a backup", err, dir)
 }
 
 // runWorker runs what a worker has beside the agent, until the certificate changes.

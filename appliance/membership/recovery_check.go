@@ -3,6 +3,7 @@ package membership
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"skep/appliance/membership/address"
 	"skep/appliance/wire"
 	"skep/appliance/wire/control"
 	"skep/pki"
@@ -33,6 +35,8 @@ const (
 type Recovery struct {
 	// Better names a running manager that has newer state than this one. It is empty if there is none.
 	Better string
+	// Unready names a running manager that cannot read its own state, which may be newer. It is empty if there is none.
+	Unready string
 }
 
 // position is how much of the swarm's history a manager has.
@@ -71,55 +75,77 @@ func (s *clusterSession) compare(ctx context.Context) (*Recovery, error) {
 	if err != nil {
 		return nil, err
 	}
-	type answer struct {
-		from wire.Peer
-		position
-	}
-	best := answer{position: own}
-	for _, a := range askOtherManagers(ctx, s, func(ctx context.Context, to wire.Peer) *answer {
-		p, cert, err := control.CallUnverified[struct{}, position](ctx, s.dialer, to, positionPath, &struct{}{})
+	var r Recovery
+	best := own
+	for _, a := range askOtherManagers(ctx, s, func(ctx context.Context, to wire.Peer) *positionAnswer { return s.askPosition(ctx, to, own) }) {
 		switch {
-		case err == nil:
-			return &answer{to, *p}
-		case cert.ID == "":
-			return nil
-		}
-		// It runs but does not say, as the previous release. Its certificate's generation is an index that the swarm has had.
-		return &answer{to, position{Epoch: own.Epoch, Log: replica.Position{Term: own.Log.Term, Index: cert.Generation}}}
-	}) {
-		if best.before(a.position) {
-			best = *a
+		case a.isUnready:
+			r.Unready = s.nameOf(a.from)
+		case best.before(a.position):
+			best = a.position
+			r.Better = s.nameOf(a.from)
 		}
 	}
-	if best.from.NodeID == "" {
-		return &Recovery{}, nil
-	}
-	return &Recovery{Better: fmt.Sprintf("%s (%s)", s.nameOf(best.from.NodeID), best.from.Addr)}, nil
+	return &r, nil
 }
 
-// nameOf returns a node's host name, or its ID if this manager's log does not have the name.
-func (s *clusterSession) nameOf(node string) string {
+type positionAnswer struct {
+	from      wire.Peer
+	position  position
+	isUnready bool
+}
+
+// askPosition returns nil if the manager does not run.
+func (s *clusterSession) askPosition(ctx context.Context, to wire.Peer, own position) *positionAnswer {
+	p, cert, err := control.CallUnverified[struct{}, position](ctx, s.dialer, to, positionPath, &struct{}{})
+	switch {
+	case err == nil:
+		return &positionAnswer{from: to, position: *p}
+	case errors.Is(err, control.ErrUnready):
+		return &positionAnswer{from: to, isUnready: true}
+	case cert.ID == "":
+		return nil
+	}
+	// It runs but does not say, as the previous release. Its certificate's generation is an index that the swarm has had.
+	own.Log.Index = cert.Generation
+	return &positionAnswer{from: to, position: own}
+}
+
+// nameOf names a manager by its address and its host name, or its ID if this manager's log does not have the name.
+func (s *clusterSession) nameOf(manager wire.Peer) string {
+	name := manager.NodeID
 	if h := s.role.Load(); h != nil {
 		if state, err := h.Member.Logged(); err == nil {
-			if n, ok := state.Nodes.Get(node); ok {
-				return cmp.Or(n.Description.Hostname, node)
+			if n, ok := state.Nodes.Get(manager.NodeID); ok {
+				name = cmp.Or(n.Description.Hostname, name)
 			}
 		}
 	}
-	return node
+	return fmt.Sprintf("%s (%s)", name, manager.Addr)
+}
+
+// otherManagers includes those that have joined while this one was down. They show up when they ask for its vote.
+func (s *clusterSession) otherManagers() []wire.Peer {
+	managers := s.peers.list()
+	if h := s.role.Load(); h != nil {
+		for _, p := range h.Port.RaftPeers() {
+			if !slices.ContainsFunc(managers, func(known wire.Peer) bool { return known.NodeID == p.NodeID }) {
+				managers = append(managers, wire.Peer{NodeID: p.NodeID, Addr: address.WithPort(p.Addr)})
+			}
+		}
+	}
+	return slices.DeleteFunc(managers, func(p wire.Peer) bool { return p.NodeID == s.node })
 }
 
 // askOtherManagers calls ask for all other managers at once, and returns the answers that are not nil.
 func askOtherManagers[T any](ctx context.Context, s *clusterSession, ask func(context.Context, wire.Peer) *T) []*T {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
-	managers := s.peers.list()
+	managers := s.otherManagers()
 	answers := make([]*T, len(managers))
 	var calls sync.WaitGroup
 	for i, to := range managers {
-		if to.NodeID != s.node {
-			calls.Go(func() { answers[i] = ask(ctx, to) })
-		}
+		calls.Go(func() { answers[i] = ask(ctx, to) })
 	}
 	calls.Wait()
 	return slices.DeleteFunc(answers, func(a *T) bool { return a == nil })
@@ -139,6 +165,9 @@ func (s *clusterSession) checkRecovery(ctx context.Context) error {
 	case r.Better != "":
 		return errkind.Errorf(errdefs.ErrConflict, "manager %s has newer state, which a recovery here would lose: run this command there. "+
 			"To discard that state, stop that manager first", r.Better)
+	case r.Unready != "":
+		return errkind.Errorf(errdefs.ErrConflict, "manager %s is locked or has a full disk, and may have newer state: unlock it or free disk space there. "+
+			"To discard its state, stop that manager first", r.Unready)
 	}
 	return nil
 }
@@ -188,6 +217,8 @@ func (r *Recovery) Advice() string {
 		return ""
 	case r.Better != "":
 		return fmt.Sprintf("manager %s has newer state than this one: if most managers are gone permanently, follow 'skep status' there", r.Better)
+	case r.Unready != "":
+		return fmt.Sprintf("manager %s is locked or has a full disk, and may have newer state: follow 'skep status' there", r.Unready)
 	}
 	return "if most managers are gone permanently, continue with this one alone: skep swarm init --force-new-cluster"
 }

@@ -125,8 +125,8 @@ func TestRestore_LocksOnlyWithAKeyThatTheUserHas(t *testing.T) {
 		if _, err := m1.Restore(t.Context(), file, backup.RestoreOptions{Key: []byte(given)}); err != nil {
 			t.Fatal(err)
 		}
-		if isPending := unlockkey.Pending(m1.snapshot().Cluster()); isPending != (given == passphrase) {
-			t.Errorf("with the passphrase %t, the key is pending: %t", given == passphrase, isPending)
+		if isKept := bytes.Equal(m1.snapshot().Cluster().UnlockKey, key); isKept == (given == passphrase) {
+			t.Errorf("with the passphrase %t, the key is kept: %t", given == passphrase, isKept)
 		}
 	}
 }

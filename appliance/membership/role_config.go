@@ -38,6 +38,9 @@ func (s *clusterSession) listen(ctx context.Context) (net.Listener, error) {
 			return nil, err
 		}
 	}
+	if err = saveListenAddress(s.cfg.Dir, a.Listen); err != nil {
+		s.cfg.Logger.WarnContext(ctx, "could not store the address of the control port", "err", err)
+	}
 	l, err := control.Listen(ctx, a.Listen)
 	if err != nil {
 		return nil, unfit(fmt.Errorf("control port: %w", err))

@@ -175,3 +175,20 @@ func TestRule_NoAdviceLosesState(t *testing.T) {
 		t.Error("the change is lost")
 	}
 }
+
+func TestRule_NoAdviceLosesTheStateOfAManagerThatJoinedLater(t *testing.T) {
+	needs.Slow(t)
+	w := &world{T: t}
+	all := w.formManagers(3)
+	behind, later, fifth := all[2], w.add("m4"), w.add("m5")
+	behind.shut()
+	later.join(all[0].tokens().Manager, all[0])
+	fifth.join(all[0].tokens().Manager, all[0])
+	w.until("they vote", func() bool { return later.Voters() == 5 })
+	fifth.shut()
+	all[0].shut()
+	all[1].shut()
+	w.until("there is no leader", func() bool { return later.Recovery() != nil })
+	behind.start()
+	w.until("it names the later manager", func() bool { return strings.Contains(behind.Recovery().Advice(), later.NodeID()) })
+}

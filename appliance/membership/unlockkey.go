@@ -66,7 +66,7 @@ func (s *clusterSession) ownKeyRoute() control.Route {
 	return control.Route{For: []control.Class{control.Manager}, Pattern: "POST " + ownKeyPath, Handler: control.Handle(handle)}
 }
 
-// keyReporter adds to a manager's description which unlock keys open it.
+// keyReporter adds to a node's description which unlock keys open it.
 type keyReporter struct {
 	agent.Executor
 	keys *identity.Keystore
@@ -74,7 +74,7 @@ type keyReporter struct {
 
 func (r keyReporter) Describe(ctx context.Context) (swarm.NodeDescription, error) {
 	d, err := r.Executor.Describe(ctx)
-	if isManager := r.keys.State().RaftID != ""; err == nil && isManager {
+	if err == nil {
 		labels := map[string]string{}
 		maps.Copy(labels, d.Engine.Labels)
 		labels[labelspec.UnlockKeys] = unlockkey.Label(r.keys.UnlockKey(), r.keys.SecondKey())

@@ -270,7 +270,7 @@ const (
 	// MachineKey is the public key by which clients recognise the machine.
 	// See: docs/access.md#how-a-context-recognises-its-swarm
 	MachineKey = "skep.machine-key"
-	// UnlockKeys identifies the unlock keys that a manager accepts, without revealing them, or is `none`.
+	// UnlockKeys identifies the unlock keys that the node accepts, without revealing them, or is `none`.
 	// See: docs/curl.md#rotate-the-unlock-key
 	UnlockKeys = "skep.unlock-keys"
 	// IPv6Only is `true` while the node's machine reaches other networks only by IPv6.

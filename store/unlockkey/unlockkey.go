@@ -13,6 +13,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/moby/moby/api/types/swarm"
+
 	"skep/pki/seal"
 	"skep/store"
 	"skep/store/labelspec"
@@ -77,13 +79,14 @@ func Label(keys ...seal.Secret) string {
 	return cmp.Or(strings.Join(slices.Compact(ids), " "), Unlocked)
 }
 
-// Follows reports whether a manager has caught up with the swarm's key, as far as it has reported. A manager of the
-// previous release reports nothing, and is taken to follow.
+// Follows reports whether a manager has caught up with the swarm's key, as far as it has reported.
 func Follows(c *object.Cluster, n *object.Node) bool {
 	reported := n.Description.Engine.Labels[labelspec.UnlockKeys]
 	switch {
 	case reported == "":
-		return true
+		// The previous release reports nothing. It follows while it is reachable, or else if it was when the key changed.
+		isReachable := n.ManagerStatus == nil || n.ManagerStatus.Reachability != swarm.ReachabilityUnreachable
+		return isReachable || !Pending(c) && n.Version.Index > c.KEKVersion
 	case Pending(c):
 		return reported == Unlocked || slices.Contains(strings.Fields(reported), Label(c.UnlockKey))
 	}

@@ -35,8 +35,7 @@ func (a *ClusterAPI) updateSwarm(_ http.ResponseWriter, r *http.Request) error {
 	if rotateKey {
 		a.awaitConfirmation(r.Context())
 	}
-	var endsAutolock bool
-	_, err = a.editCluster(r.Context(), func(s *store.Snapshot, c *object.Cluster) error {
+	c, err := a.editCluster(r.Context(), func(s *store.Snapshot, c *object.Cluster) error {
 		switch {
 		case sent.Name != c.Spec.Name:
 			return httpapi.Invalid("modification of cluster name is not allowed")
@@ -56,7 +55,6 @@ func (a *ClusterAPI) updateSwarm(_ http.ResponseWriter, r *http.Request) error {
 			return err
 		}
 		c.Spec = spec
-		endsAutolock = len(c.UnlockKey) > 0 && !spec.EncryptionConfig.AutoLockManagers
 		switch {
 		case !spec.EncryptionConfig.AutoLockManagers:
 			unlockkey.Set(c, nil, s.Index)
@@ -65,7 +63,7 @@ func (a *ClusterAPI) updateSwarm(_ http.ResponseWriter, r *http.Request) error {
 		}
 		return rotateTokens(c, rotateWorker, rotateManager)
 	})
-	if err == nil && endsAutolock { // the caller may delete the key next
+	if err == nil && !c.Spec.EncryptionConfig.AutoLockManagers { // the caller may delete the key next, also after a repeated request
 		_, err = a.awaitManagers(r.Context(), nil)
 	}
 	return err

@@ -13,11 +13,13 @@ import (
 	"skep/appliance/manager/ca"
 	"skep/appliance/wire"
 	"skep/pki"
+	"skep/store/labelspec"
 	"skep/store/needs"
 	"skep/store/object"
+	"skep/store/unlockkey"
 )
 
-// takeDown switches off one manager other than the founder.
+// takeDown switches off one node other than the founder.
 func (f *fleet) takeDown() (away *member) {
 	for id, m := range f.members {
 		if id != "m0" {
@@ -149,4 +151,22 @@ func TestRule_ALostResponseOnlyDelaysARenewal(t *testing.T) {
 			t.Error(err)
 		}
 	})
+}
+
+func TestReenrol_TakesAnotherKeyOnlyFromAWorkerOfThePreviousRelease(t *testing.T) {
+	for _, labels := range []map[string]string{nil, {labelspec.UnlockKeys: unlockkey.Unlocked}} {
+		bubble(t, 1, 1, func(f *fleet) {
+			away := f.takeDown()
+			f.changeNode(away.id, func(n *object.Node) { n.Description.Engine.Labels = labels })
+			f.start()
+			f.lead(f.ca)
+			f.rotateTimes(1)
+			if _, err := f.ca.Reenrol(f.t.Context(), somewhere, asked(f.t, away)); err != nil {
+				f.t.Fatal(err)
+			}
+			if _, err := f.ca.Reenrol(f.t.Context(), somewhere, asked(f.t, away)); (err == nil) != (labels == nil) {
+				f.t.Errorf("with the labels %v: %v", labels, err)
+			}
+		})
+	}
 }

@@ -15,6 +15,7 @@ import (
 	"skep/pki"
 	"skep/store"
 	"skep/store/errkind"
+	"skep/store/labelspec"
 	"skep/store/object"
 )
 
@@ -148,7 +149,9 @@ func returning(snap *store.Snapshot, chain []*x509.Certificate, r *request, now 
 	// An older certificate of a manager may have been stolen, and any certificate of a retired root may be forged. Only
 	// the node's latest key is accepted then: in the certificate, or in a request that is repeated.
 	isOutdatedManager := Role(n) == swarm.NodeRoleManager && who.Generation < n.Generation
-	isUnknownKey := isRetired && !hasLatestKey(n, chain[:1])
+	// A worker of the previous release, which reports no unlock keys, uses another key at each attempt.
+	keepsNextKey := Role(n) == swarm.NodeRoleManager || n.Description.Engine.Labels[labelspec.UnlockKeys] != ""
+	isUnknownKey := isRetired && keepsNextKey && !hasLatestKey(n, chain[:1])
 	if (isOutdatedManager || isUnknownKey) && !repeated {
 		return nil, false, errkind.Errorf(errdefs.ErrPermissionDenied, "re-enrol node: this is not the latest certificate of %s %s", Role(n), n.ID)
 	}

@@ -23,6 +23,7 @@ import (
 	"skep/store/homes"
 	"skep/store/ident"
 	"skep/store/object"
+	"skep/store/unlockkey"
 )
 
 // Restored is a swarm from a backup, ready to be written to the disk.
@@ -80,9 +81,9 @@ func (b *Backup) Prepare(ctx context.Context, on RestoringMachine, o backup.Rest
 		return nil, err
 	}
 	cluster := object.Copy(snap.Cluster())
-	if len(cluster.UnlockKey) > 0 && !b.hasUnlockKey {
-		// The key may have been rotated since the backup, and then deleted. So it is pending until somebody fetches it.
-		cluster.KEKVersion = 0
+	if !b.hasUnlockKey {
+		// The key may have been rotated since the backup, and then deleted. The next request for it creates another.
+		unlockkey.Set(cluster, nil, index)
 	}
 	tx := planRestore(snap, cluster, self, index, now, seal.NewSecret(), seal.NewSecret())
 	retarget(tx, targets, o.Target)

@@ -175,7 +175,7 @@ func shake(ctx context.Context, dial dialFunc, in *links, addr string, cfg *tls.
 	conn := tls.Client(l, cfg)
 	if err := conn.HandshakeContext(ctx); err != nil {
 		_ = l.Close()
-		return nil, err
+		return nil, asUnready(err)
 	}
 	l.awaitVerdict(conn)
 	return conn, nil

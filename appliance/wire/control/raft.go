@@ -5,12 +5,14 @@ import (
 	"crypto/tls"
 	"fmt"
 	"net"
+	"net/netip"
 	"sync"
 	"time"
 
 	"github.com/containerd/errdefs"
 	"github.com/hashicorp/raft"
 
+	"skep/appliance/wire"
 	"skep/store/errkind"
 )
 
@@ -49,6 +51,16 @@ func (p *Port) Layer(ctx context.Context) raft.StreamLayer {
 		_ = old.Close()
 	}
 	return l
+}
+
+// RaftPeers returns the managers that have a Raft connection with this one, each with its IP address.
+func (p *Port) RaftPeers() (peers []wire.Peer) {
+	for _, k := range p.links.all(func(k *link) bool { return k.layer != nil }) {
+		if at, err := netip.ParseAddrPort(k.RemoteAddr().String()); err == nil {
+			peers = append(peers, wire.Peer{NodeID: k.node.ID, Addr: at.Addr().Unmap().String()})
+		}
+	}
+	return peers
 }
 
 // Accept returns the next connection from another member.
