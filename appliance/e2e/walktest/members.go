@@ -3,6 +3,7 @@ package walktest
 import (
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -65,14 +66,32 @@ func (w *walk) join(name string) {
 	}
 }
 
-// found runs swarm init on a machine, and makes it the manager at which commands are typed.
-func (w *walk) found(name string, args ...string) {
+// found runs swarm init on a machine, and makes it the manager at which commands are typed. It returns the output.
+func (w *walk) found(name string, args ...string) string {
 	clear(w.episode.serving)
 	w.desk = name
 	if w.Script.Rented && w.Script.Released { // the previous release would take subnets that the provider has
 		args = append(args, "--default-addr-pool", "10.128.0.0/9")
 	}
-	w.run(name, append([]string{"swarm", "init", "--dispatcher-heartbeat", "2s"}, args...)...)
+	out, _ := w.run(name, append([]string{"swarm", "init", "--dispatcher-heartbeat", "2s"}, args...)...)
+	return out
+}
+
+// newerManager finds the host name or ID of the manager to which a refused recovery refers.
+var newerManager = regexp.MustCompile(`manager (\S+) \(\S+\) has newer state`)
+
+// forceCluster forces a new cluster on a manager, or on the one that its refusal names.
+func (w *walk) forceCluster(name string) {
+	refusal := newerManager.FindStringSubmatch(w.found(name, "--force-new-cluster"))
+	if refusal == nil {
+		return
+	}
+	for _, other := range w.names {
+		if m, _ := w.membershipOf(other); other == refusal[1] || m.NodeID == refusal[1] {
+			w.found(other, "--force-new-cluster")
+			return
+		}
+	}
 }
 
 func leave(w *walk, args []string) error {
@@ -107,7 +126,7 @@ func forceNewCluster(w *walk, args []string) error {
 		}
 	}
 	w.forecast = nil // it was for the old cluster
-	w.found(args[0], "--force-new-cluster")
+	w.forceCluster(args[0])
 	return nil
 }
 
@@ -177,9 +196,9 @@ func (w *walk) regainLeader(overdue bool) error {
 		}
 		w.found(w.desk)
 	case overdue && slices.Contains(survivors, w.desk):
-		w.found(w.desk, "--force-new-cluster")
+		w.forceCluster(w.desk)
 	case overdue:
-		w.found(survivors[0], "--force-new-cluster")
+		w.forceCluster(survivors[0])
 	}
 	return errNoLeader
 }
