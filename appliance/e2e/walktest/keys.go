@@ -17,27 +17,46 @@ func keySteps() []step {
 		_, ok := w.world.(Laptop)
 		return ok
 	}
-	return []step{{name: "rotate-and-unlock", applies: hasLaptop, do: rotateAndUnlock}, pauseStep(), nodeAddStep()}
+	all := []step{{name: "rotate-and-unlock", applies: hasLaptop, do: rotateAndUnlock}, pauseStep(), nodeAddStep(), rotationStep()}
+	return append(all, quorumSteps()...)
 }
 
 type swarmSecret struct{ Token, UnlockKey string }
 
 func rotateAndUnlock(w *walk, _ []string) error {
+	return w.betweenMends(keysWork, func() error {
+		if _, err := w.lockManagers(); err != nil {
+			return err
+		}
+		if err := w.rotateSecrets(); err != nil {
+			return err
+		}
+		return w.restartAndUnlock()
+	})
+}
+
+// betweenMends runs check on a repaired swarm. Afterwards it turns autolock off, and repairs the swarm again.
+func (w *walk) betweenMends(promise string, check func() error) error {
 	if err := mend(w, nil); err != nil {
 		return err
 	}
-	w.run(w.desk, "swarm", "update", "--autolock")
-	if err := w.rotateSecrets(); err != nil {
-		return violated(keysWork, "%v", err)
-	}
-	if err := w.restartAndUnlock(); err != nil {
-		return violated(keysWork, "%v", err)
+	if err := check(); err != nil {
+		return violated(promise, "%v", err)
 	}
 	// This also shows that the managers have a leader again.
 	if err := w.await(patience, func() error { return w.mustRun("swarm", "update", "--autolock=false") }); err != nil {
 		return violated(keysWork, "%v", err)
 	}
 	return mend(w, nil)
+}
+
+// lockManagers turns autolock on. The command returns once the running managers have stored the key that it prints.
+func (w *walk) lockManagers() (key string, err error) {
+	out, ok := w.run(w.desk, "swarm", "update", "--autolock")
+	if key = printedKey.FindString(out); !ok || key == "" {
+		return "", fmt.Errorf("turn autolock on: %s", out)
+	}
+	return key, nil
 }
 
 func (w *walk) mustRun(args ...string) error {
@@ -49,30 +68,34 @@ func (w *walk) mustRun(args ...string) error {
 
 func (w *walk) rotateSecrets() error {
 	for _, r := range []struct{ rotate, changes string }{
-		{rotate: "worker-token", changes: "tokens/worker"},
-		{rotate: "manager-token", changes: "tokens/manager"},
-		{rotate: "unlock-key", changes: "unlock-key"},
-		{rotate: "ca", changes: "tokens/worker"}, // once the rotation has finished
+		{rotate: "worker-token", changes: workerTokenPath},
+		{rotate: "manager-token", changes: managerTokenPath},
+		{rotate: "unlock-key", changes: unlockKeyPath},
+		{rotate: "ca", changes: workerTokenPath}, // once the rotation has finished
 	} {
-		before, err := get[swarmSecret](w, w.desk, "/skep/swarm/"+r.changes)
-		if err != nil {
-			return err
-		}
-		if _, err = request[struct{}](w, w.desk, http.MethodPost, "/skep/swarm/rotate/"+r.rotate, ""); err != nil {
-			return err
-		}
-		err = w.await(patience, func() error {
-			after, err := get[swarmSecret](w, w.desk, "/skep/swarm/"+r.changes)
-			if after == before {
-				return fmt.Errorf("rotate/%s has not changed %s", r.rotate, r.changes)
-			}
-			return err
-		})
-		if err != nil {
+		if err := w.rotateSecret(r.rotate, r.changes); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// rotateSecret starts a rotation, and waits until the secret at path has changed.
+func (w *walk) rotateSecret(name, path string) error {
+	before, err := get[swarmSecret](w, w.desk, path)
+	if err != nil {
+		return err
+	}
+	if _, err = request[struct{}](w, w.desk, http.MethodPost, "/skep/swarm/rotate/"+name, ""); err != nil {
+		return err
+	}
+	return w.await(patience, func() error {
+		after, err := get[swarmSecret](w, w.desk, path)
+		if after == before {
+			return fmt.Errorf("rotate/%s has not changed %s", name, path)
+		}
+		return err
+	})
 }
 
 func (w *walk) restartAndUnlock() (err error) {
@@ -82,7 +105,7 @@ func (w *walk) restartAndUnlock() (err error) {
 			return err
 		}
 	}
-	secret, err := w.awaitUnlockKey()
+	secret, err := get[swarmSecret](w, w.desk, unlockKeyPath)
 	if err != nil {
 		return err
 	}
@@ -95,16 +118,6 @@ func (w *walk) restartAndUnlock() (err error) {
 		}
 	}
 	return w.await(patience, func() error { return unlock(secret.UnlockKey) })
-}
-
-// awaitUnlockKey asks every manager, because each responds once it has locked its keystore with the key.
-func (w *walk) awaitUnlockKey() (secret swarmSecret, err error) {
-	for _, name := range aManager(w.names) {
-		if secret, err = get[swarmSecret](w, name, "/skep/swarm/unlock-key"); err != nil {
-			break
-		}
-	}
-	return secret, err
 }
 
 func (w *walk) unlockEach(key string) error {

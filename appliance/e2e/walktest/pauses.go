@@ -1,6 +1,7 @@
 package walktest
 
 import (
+	"fmt"
 	"slices"
 	"time"
 )
@@ -21,37 +22,29 @@ func pauseDisks(w *walk, args []string) error {
 	if err != nil {
 		return err
 	}
-	if err := mend(w, nil); err != nil {
-		return err
-	}
-	if err := w.lockManagers(); err != nil {
-		return violated(keysWork, "%v", err)
-	}
-	if err := w.changeDuringPause(w.chooseManagers(args[0]), length); err != nil {
-		return violated(neverLocksItself, "%v", err)
-	}
-	// Nobody types the key, so a manager that has locked or exited cannot take this change.
+	return w.betweenMends(neverLocksItself, func() error {
+		if _, err := w.lockManagers(); err != nil {
+			return err
+		}
+		if err := w.changeDuringPause(w.chooseManagers(args[0]), length); err != nil {
+			return err
+		}
+		// Nobody types the key, so a manager that has locked or exited cannot take this change.
+		return w.changeAtEachManager()
+	})
+}
+
+func (w *walk) changeAtEachManager() error {
 	for _, name := range aManager(w.names) {
 		w.desk = name
 		if err := w.await(patience, w.changeSomething); err != nil {
-			return violated(neverLocksItself, "%s: %v", name, err)
+			return fmt.Errorf("%s takes no change: %w", name, err)
 		}
 	}
-	if err := w.await(patience, func() error { return w.mustRun("swarm", "update", "--autolock=false") }); err != nil {
-		return violated(keysWork, "%v", err)
-	}
-	return mend(w, nil)
+	return nil
 }
 
-func (w *walk) lockManagers() error {
-	if err := w.mustRun("swarm", "update", "--autolock"); err != nil {
-		return err
-	}
-	_, err := w.awaitUnlockKey()
-	return err
-}
-
-// chooseManagers returns the leader, the followers, or all. A single manager is always chosen.
+// chooseManagers returns the leader, one follower, the followers, or all. A single manager is always chosen.
 func (w *walk) chooseManagers(which string) (names []string) {
 	if all := aManager(w.names); which == "all" || len(all) == 1 {
 		return all
@@ -61,6 +54,9 @@ func (w *walk) chooseManagers(which string) (names []string) {
 		if n.ManagerStatus != nil && n.ManagerStatus.Leader == (which == "leader") {
 			names = append(names, n.Description.Hostname)
 		}
+	}
+	if which == "follower" && len(names) > 1 {
+		return names[:1]
 	}
 	return names
 }
