@@ -16,6 +16,7 @@ import (
 	"skep/appliance/wire/control"
 	"skep/pki"
 	"skep/store/errkind"
+	"skep/store/pace"
 	"skep/store/replica"
 )
 
@@ -49,10 +50,13 @@ func (p position) before(other position) bool {
 	return p.Epoch < other.Epoch || p.Epoch == other.Epoch && p.Log.Before(other.Log)
 }
 
-// position returns this manager's. Its log counts as empty while the replica is not open, as when it is damaged.
+// position returns this manager's. Its log counts as empty if the replica cannot be opened, as when it is damaged.
 func (s *clusterSession) position() (position, error) {
 	p := position{Epoch: s.credentials.current().Epoch}
 	h := s.role.Load()
+	if h == nil && s.trouble() == nil {
+		return p, errStarting
+	}
 	if h == nil {
 		return p, nil
 	}
@@ -159,6 +163,9 @@ func (s *clusterSession) checkRecovery(ctx context.Context) error {
 		}
 	}
 	r, err := s.compare(ctx)
+	for limit := time.Now().Add(startWait); err != nil && time.Now().Before(limit) && pace.Pause(ctx, minRetry) == nil; {
+		r, err = s.compare(ctx) // the replica is opening
+	}
 	switch {
 	case err != nil:
 		return errkind.Errorf(errdefs.ErrUnavailable, "cannot compare this manager's state with the others', try again in a moment: %v", err)

@@ -152,7 +152,9 @@ func TestRule_NoAdviceLosesState(t *testing.T) {
 	for _, m := range all[1:4] {
 		m.shut()
 	}
-	w.until("the leader has stepped down", func() bool { return ahead.Recovery() != nil })
+	ahead.shut() // as the leader it would still send its log
+	ahead.start()
+	w.until("it has opened its replica", func() bool { return ahead.Recovery() != nil })
 	behind.start()
 	w.until("both have compared", func() bool { return ahead.Recovery() != nil && behind.Recovery() != nil })
 	if said := behind.Info(t.Context()).Error; strings.Contains(said, "force-new-cluster") || !strings.Contains(said, "manager m1 ") {
@@ -188,7 +190,8 @@ func TestRule_NoAdviceLosesTheStateOfAManagerThatJoinedLater(t *testing.T) {
 	fifth.shut()
 	all[0].shut()
 	all[1].shut()
-	w.until("there is no leader", func() bool { return later.Recovery() != nil })
+	later.shut() // as the leader it would still send its log
+	later.start()
 	behind.start()
 	w.until("it names the later manager", func() bool { return strings.Contains(behind.Recovery().Advice(), later.NodeID()) })
 }
