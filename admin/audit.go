@@ -78,7 +78,7 @@ type Audit struct {
 	rewriting sync.Mutex
 
 	mu    sync.Mutex // guards what follows
-	file  *os.File   // the last segment
+	file  *os.File   // the last segment; nil while a full disk prevents creating the first
 	size  int64      // of the complete records in file
 	chain chain
 	// waiting are the last records if the disk is full.
@@ -111,7 +111,9 @@ func (c *chain) follow(rec Record, hash string) error {
 // that a crash cut short; any other damage to the last segment is an error.
 func OpenAudit(dir string, seal Sealer) (*Audit, error) {
 	a := &Audit{dir: dir, seal: seal, segment: 16 << 20}
-	if err := a.open(); err != nil {
+	err := a.open()
+	// On a full disk a new log begins in memory. The node needs its API to be unlocked, and to free space.
+	if startsLater := isDiskFull(err) && AuditSize(dir) == 0; err != nil && !startsLater {
 		return nil, fmt.Errorf("open audit: %w", err)
 	}
 	return a, nil
@@ -146,6 +148,9 @@ func (a *Audit) open() error {
 
 // begin creates the next segment, whose first record has the given number.
 func (a *Audit) begin(number uint64) error {
+	if err := os.MkdirAll(a.dir, 0o700); err != nil {
+		return err
+	}
 	name := fmt.Sprintf("%020d", number)
 	f, err := os.OpenFile(filepath.Join(a.dir, name), os.O_RDWR|os.O_CREATE, 0o600)
 	if err != nil {
@@ -256,7 +261,7 @@ func (a *Audit) Append(rec Record) error {
 	}
 	a.waiting = append(a.waiting, entry{rec.Sequence, plain})
 	err = a.flush()
-	if full := errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT); err != nil && (!full || len(a.waiting) > maxWaiting) {
+	if err != nil && (!isDiskFull(err) || len(a.waiting) > maxWaiting) {
 		a.waiting = a.waiting[:len(a.waiting)-1]
 		return err
 	}
@@ -264,12 +269,16 @@ func (a *Audit) Append(rec Record) error {
 	return nil
 }
 
+func isDiskFull(err error) bool {
+	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
+}
+
 // flush writes the waiting records, the oldest first.
 func (a *Audit) flush() error {
 	for len(a.waiting) > 0 {
 		e := a.waiting[0]
 		line := append(base64.StdEncoding.AppendEncode(nil, a.seal.Seal(auditDomain, e.plain)), '\n')
-		if a.size > 0 && a.size+int64(len(line)) > a.segment {
+		if a.file == nil || a.size > 0 && a.size+int64(len(line)) > a.segment {
 			if err := a.begin(e.number); err != nil {
 				return err
 			}

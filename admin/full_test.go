@@ -45,3 +45,24 @@ func TestAudit_WaitsForRoom(t *testing.T) {
 		t.Errorf("%d records", len(got))
 	}
 }
+
+func TestAudit_BeginsOnAFullDisk(t *testing.T) {
+	needs.Root(t)
+	dir := t.TempDir()
+	if err := unix.Mount("tmpfs", dir, "tmpfs", 0, "nr_inodes=1"); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = unix.Unmount(dir, unix.MNT_DETACH) })
+	path := filepath.Join(dir, "audit")
+	audit, err := admin.OpenAudit(path, plainSealer{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	err = errors.Join(audit.Append(admin.Record{Object: "unlock"}), unix.Mount("", dir, "", unix.MS_REMOUNT, "nr_inodes=10"), audit.Close())
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := records(t, path); len(got) != 1 || got[0].Object != "unlock" {
+		t.Errorf("got %+v", got)
+	}
+}

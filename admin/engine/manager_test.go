@@ -37,6 +37,7 @@ import (
 	"skep/admin/engine/imageapi"
 	"skep/exec/logline"
 	"skep/pki"
+	"skep/pki/seal"
 	"skep/store"
 	"skep/store/errkind"
 	"skep/store/ident"
@@ -349,6 +350,8 @@ type noVolumes struct{ hostapi.Volumes }
 
 // manager is a node's API on a unix socket.
 type manager struct {
+	// diskKey is the unlock key of the node's disk.
+	diskKey seal.Secret
 	*membership
 	api    *engine.API
 	events *eventlog.Journal
@@ -379,6 +382,7 @@ func offline(tb testing.TB) *manager {
 	api, err := engine.New(engine.Config{
 		Swarm: m.membership, Containers: someContainers{}, Images: m.images, Volumes: noVolumes{}, Networks: localNetworks{}, LocalNetworks: localNetworks{},
 		Builder: echoBuilder{}, TaskLogs: m.logs, Host: hostFacts{}, Events: m.events, Version: "0.1", Proxy: busyProxy{},
+		OwnKey: func() seal.Secret { return m.diskKey },
 		Logger: slog.New(slog.NewTextHandler(tb.Output(), nil)),
 	})
 	if err != nil {

@@ -157,3 +157,15 @@ func TestAutolock_IsNotReportedOffWhileAMajorityNeedsItsKey(t *testing.T) {
 		}
 	}
 }
+
+func TestUnlock_DoesNotVouchForAKeyThatTheDiskHasNotStored(t *testing.T) {
+	m, key := autolocked(t)
+	m.diskKey = seal.NewSecret()
+	if w := m.curl("POST /skep/swarm/unlock", "*/*", key); w.Code != http.StatusServiceUnavailable {
+		t.Errorf("got %d %s", w.Code, w.Body)
+	}
+	m.leaderless = true
+	if got := m.curl("GET /skep/swarm/unlock-key/local", "text/plain", "").Body.String(); got != identity.FormatUnlockKey(m.diskKey)+"\n" {
+		t.Errorf("the key of the disk is %s", got)
+	}
+}

@@ -10,6 +10,7 @@ import (
 	"skep/admin/engine/httpapi"
 	"skep/pki/seal"
 	"skep/store/errkind"
+	"skep/store/unlockkey"
 )
 
 // DiskKey returns the unlock key that opens this node, or nil. It needs no quorum, and may not be the swarm's key.
@@ -20,19 +21,23 @@ func (a *ClusterAPI) DiskKey() seal.Secret {
 	return a.OwnKey()
 }
 
-// CheckUnlockKey returns an error unless key is this node's or the swarm's. The two differ during a
+// CheckUnlockKey returns an error unless this node would start with key. The swarm's key differs from the node's during a
 // rotation. It needs no quorum.
 func (a *ClusterAPI) CheckUnlockKey(key seal.Secret) error {
 	ofNode := a.DiskKey()
 	var ofSwarm seal.Secret
+	isPending := false
 	if s, err := a.Swarm.Replica(); err == nil && s.Cluster() != nil {
-		ofSwarm = s.Cluster().UnlockKey
+		ofSwarm, isPending = s.Cluster().UnlockKey, unlockkey.Pending(s.Cluster())
 	}
+	isOwn, isSwarms := subtle.ConstantTimeCompare(key, ofNode) == 1, subtle.ConstantTimeCompare(key, ofSwarm) == 1
 	switch {
 	case len(ofNode) == 0 && len(ofSwarm) == 0:
 		return errkind.Errorf(errdefs.ErrConflict, "this node has no unlock key: only the managers of a swarm with autolock have one")
-	case subtle.ConstantTimeCompare(key, ofNode) == 1, subtle.ConstantTimeCompare(key, ofSwarm) == 1:
+	case isOwn, isSwarms && (isPending || len(ofNode) == 0):
 		return nil
+	case isSwarms:
+		return errkind.Errorf(errdefs.ErrUnavailable, "this is the swarm's unlock key, but this manager has not stored it yet, and still needs the previous one at its next start: check 'skep status'")
 	}
 	return errkind.Errorf(errdefs.ErrUnauthenticated, "invalid key provided: this node is already unlocked, and has a different key. Keep yours until the swarm has a leader, because this node may have missed a rotation. Then run 'skep swarm unlock-key'")
 }
