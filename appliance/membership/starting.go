@@ -18,7 +18,7 @@ const (
 
 // noQuorum is the state of a manager that has not had a leader since it started.
 const noQuorum = "This manager has found no leader since it started: more than half of the managers must be up. Start and unlock the others. " +
-	`If they have new addresses, specify them with 'skep swarm readdress --manager'.`
+	`If they have new addresses, specify them with 'skep swarm readdress --manager'`
 
 var errStarting = errkind.Errorf(errdefs.ErrUnavailable, "This manager is starting, and has no leader yet. Try again in a moment.")
 
