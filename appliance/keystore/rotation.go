@@ -124,22 +124,29 @@ func (r *Rotation) confirmedKEK(ctx context.Context, p membership.Follower, s *s
 	if c := s.Cluster(); c == nil || r.isSettled(c, now) {
 		return now, nil
 	}
-	s, err := p.Read(ctx)
-	if err == nil && unlockkey.Pending(s.Cluster()) && bytes.Equal(now.key, s.Cluster().UnlockKey) {
-		// The operator has unlocked this manager with the pending key, and so has received it.
-		tx := store.Begin(s)
-		unlockkey.Confirm(tx, now.key)
-		if _, err = p.Propose(ctx, tx); err == nil {
-			return now, nil // that change wakes the loop
-		}
-	}
-	if err != nil {
+	retryLater := func(err error) (kek, <-chan time.Time) {
 		r.Logger.DebugContext(ctx, "could not confirm the unlock key", "err", err, "retry", confirmRetry)
 		return now, time.After(confirmRetry)
 	}
+	s, err := p.Read(ctx)
+	if err != nil {
+		return retryLater(err)
+	}
 	c := s.Cluster()
-	if !unlockkey.Pending(c) {
+	switch {
+	case c.Epoch < r.Keys.State().Epoch:
+		// A forced recovery has yet to be stored. Its log may have been damaged, and then it stores this disk's key.
+		return now, nil
+	case !unlockkey.Pending(c):
 		return kek{key: c.UnlockKey, version: c.KEKVersion}, nil
+	case bytes.Equal(now.key, c.UnlockKey):
+		// The operator has unlocked this manager with the pending key, and so has received it.
+		tx := store.Begin(s)
+		unlockkey.Confirm(tx, now.key)
+		if _, err = p.Propose(ctx, tx); err != nil {
+			return retryLater(err)
+		}
+		return now, nil // that change wakes the loop
 	}
 	// The store no longer has the key that is in effect. A manager that has just joined, or has missed the previous
 	// rotation, gets it from the others.

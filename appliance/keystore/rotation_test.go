@@ -299,3 +299,23 @@ func TestKeyRotation_FinishesWhenTheOperatorEntersThePendingKey(t *testing.T) {
 		}
 	})
 }
+
+func TestKeyRotation_TakesNoKeyBeforeARecoveryIsStored(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFollower(t)
+		defer f.keys.Close()
+		own := seal.NewSecret()
+		err := errors.Join(f.keys.Lock(own, 9), f.keys.Update(func(s *identity.State) error {
+			s.Epoch++
+			return nil
+		}))
+		if err != nil {
+			t.Fatal(err)
+		}
+		f.set(t, seal.NewSecret(), 7) // all that a damaged log still has
+		defer f.follow(t, f.store)()
+		if !f.opensWith(t, own) {
+			t.Error("it has gone back to an earlier key")
+		}
+	})
+}
