@@ -18,7 +18,7 @@ type SwarmState struct {
 	CARotation *CARotation    `json:",omitempty"`
 	// AwaitsKey is set while autolock is on, but has no effect because the swarm has no key yet.
 	AwaitsKey bool `json:",omitempty"`
-	// NeedOldKey has the managers that the current unlock key does not open yet.
+	// NeedOldKey has the managers that the current unlock key does not open yet. Without a leader that is unknown, and it has all.
 	NeedOldKey []AwaitedNode `json:",omitempty"`
 }
 

@@ -22,7 +22,7 @@ import (
 // Docker's commands let the server create a new unlock key, which is lost if they cannot print it. These commands
 // create the key themselves, and send it only after they have printed it.
 
-const localKeyPath = "/skep/swarm/unlock-key/local"
+const keyPath = "/skep/swarm/unlock-key"
 
 // extendUnlockKey adds --local to "swarm unlock-key", and makes it send its own key.
 func extendUnlockKey(cmd *cobra.Command, docker command.Cli) {
@@ -34,7 +34,7 @@ func extendUnlockKey(cmd *cobra.Command, docker command.Cli) {
 		rotate, _ := cmd.Flags().GetBool("rotate") // docker defines both
 		quiet, _ := cmd.Flags().GetBool("quiet")
 		var own swarm.UnlockKeyResponse
-		err := apiclient.Get(ctx, docker.Client(), localKeyPath, &own)
+		err := apiclient.Get(ctx, docker.Client(), keyPath+"/local", &own)
 		switch {
 		case *local && err != nil:
 			return apiclient.IfNoRoute(err, "this server does not support --local: run the command without it")
@@ -52,7 +52,9 @@ func extendUnlockKey(cmd *cobra.Command, docker command.Cli) {
 			if err = sendNewKey(ctx, docker, "/skep/swarm/rotate/unlock-key", quiet); err == nil && !quiet {
 				_, _ = fmt.Fprintln(docker.Out(), "\nSuccessfully rotated manager unlock key.")
 			}
-		default: // it prints the current key, or says why there is none
+		case hasQuorum && *state.Autolock:
+			err = printCurrentKey(ctx, docker, quiet)
+		default: // it says why there is no key
 			if err = run(cmd, args); err != nil && own.UnlockKey != "" && !hasQuorum && !rotate {
 				return fmt.Errorf("%w\nTo print the key of this manager's disk, add --local", err)
 			}
@@ -106,7 +108,6 @@ func sendNewKey(ctx context.Context, docker command.Cli, path string, quiet bool
 	if err := printKey(docker, key, quiet); err != nil {
 		return fmt.Errorf("the unlock key was not changed, because the new one could not be printed: %w", err)
 	}
-	_ = os.Stdout.Sync() // for a file; terminals and pipes refuse it
 	err := apiclient.Post(ctx, docker.Client(), path, swarm.UnlockRequest{UnlockKey: key}, nil)
 	switch {
 	case err == nil:
@@ -117,12 +118,31 @@ func sendNewKey(ctx context.Context, docker command.Cli, path string, quiet bool
 	return fmt.Errorf("%w\nThe printed key may still take effect. Keep it and the previous key until 'skep swarm unlock-key' shows which one is valid", err)
 }
 
+// printCurrentKey lets a key that nobody has fetched take effect only after it has been printed.
+func printCurrentKey(ctx context.Context, docker command.Cli, quiet bool) error {
+	var printed, current swarm.UnlockKeyResponse
+	if err := apiclient.Get(ctx, docker.Client(), keyPath+"?preview=true", &printed); err != nil {
+		return err
+	}
+	if err := printKey(docker, printed.UnlockKey, quiet); err != nil {
+		return err
+	}
+	if err := apiclient.Get(ctx, docker.Client(), keyPath, &current); err != nil {
+		return fmt.Errorf("%w\nKeep the printed key and the previous one, and run this command again", err)
+	}
+	if current != printed {
+		return errors.New("the unlock key has just been rotated: run this command again")
+	}
+	return nil
+}
+
 func printKey(docker command.Cli, key string, quiet bool) error {
 	if !quiet {
 		key = "To unlock a manager after it restarts, run `skep swarm unlock` and enter this key:\n\n    " + key +
 			"\n\nStore it in a password manager. No manager can restart without it."
 	}
 	_, err := fmt.Fprintln(docker.Out(), key)
+	_ = os.Stdout.Sync() // for a file; terminals and pipes refuse it
 	return err
 }
 

@@ -46,6 +46,7 @@ func TestRule_AKeyThatNobodyHasReceivedIsNeverTheOnlyKey(t *testing.T) {
 		pending := m.store.Snapshot().Cluster().UnlockKey
 		m.lose("GET /swarm/unlockkey")
 		m.curl("HEAD /skep/swarm/unlock-key", "*/*", "")
+		m.curl("GET /skep/swarm/unlock-key?preview=true", "*/*", "")
 		if !unlockkey.Pending(m.store.Snapshot().Cluster()) || !strings.Contains(m.problems(), "is unfinished") {
 			t.Errorf("%s: a key that was not delivered is in effect: %s", name, m.problems())
 		}

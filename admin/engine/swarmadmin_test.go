@@ -151,6 +151,7 @@ func TestSwarmAdmin_WithoutALeader(t *testing.T) {
 	for route, want := range map[string]string{
 		"GET /skep/swarm":               `"State":"unknown"`,
 		"GET /skep/swarm/unlock-key":    "does not have a leader",
+		"GET /skep/swarm?":              `"NeedOldKey":[{"ID":`,
 		"GET /skep/swarm/tokens/worker": "does not have a leader",
 		"POST /skep/swarm/rotate/ca":    "does not have a leader",
 	} {

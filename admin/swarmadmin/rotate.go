@@ -44,7 +44,7 @@ func (h handlers) rotateUnlockKey(w http.ResponseWriter, r *http.Request) error 
 		if err := h.cluster.BeginKeyRotation(r.Context()); err != nil {
 			return err
 		}
-		return h.cluster.SendUnlockKey(w, r, withAutolock(write))
+		return h.cluster.SendUnlockKey(w, r, false, withAutolock(write))
 	}
 	key, err := parseKey(body)
 	if err != nil {

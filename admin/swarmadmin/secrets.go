@@ -30,7 +30,7 @@ func (h handlers) token(role swarm.NodeRole) httpapi.Handler {
 }
 
 func (h handlers) unlockKey(w http.ResponseWriter, r *http.Request) error {
-	return h.cluster.SendUnlockKey(w, r, withAutolock(func(s *store.Snapshot) error { return writeKey(w, r, s.Cluster().UnlockKey) }))
+	return h.cluster.SendUnlockKey(w, r, httpapi.Flag(r, "preview"), withAutolock(func(s *store.Snapshot) error { return writeKey(w, r, s.Cluster().UnlockKey) }))
 }
 
 // withAutolock refuses to write an empty key, which a script would save over its own.

@@ -3,7 +3,6 @@ package membership
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -32,12 +31,14 @@ const (
 	askTimeout = 2 * time.Second
 )
 
+const mayBeNewer = "may have newer state, but is locked, has a full disk or runs an earlier version"
+
 // Recovery says where to recover a swarm whose majority is lost.
 type Recovery struct {
 	// Better names a running manager that has newer state than this one. It is empty if there is none.
 	Better string
-	// Unready names a running manager that cannot read its own state, which may be newer. It is empty if there is none.
-	Unready string
+	// Unknown names a running manager that cannot show its state, which may be newer. It is empty if there is none.
+	Unknown string
 }
 
 // position is how much of the swarm's history a manager has.
@@ -81,10 +82,10 @@ func (s *clusterSession) compare(ctx context.Context) (*Recovery, error) {
 	}
 	var r Recovery
 	best := own
-	for _, a := range askOtherManagers(ctx, s, func(ctx context.Context, to wire.Peer) *positionAnswer { return s.askPosition(ctx, to, own) }) {
+	for _, a := range askOtherManagers(ctx, s, s.askPosition) {
 		switch {
-		case a.isUnready:
-			r.Unready = s.nameOf(a.from)
+		case a.isUnknown:
+			r.Unknown = s.nameOf(a.from)
 		case best.before(a.position):
 			best = a.position
 			r.Better = s.nameOf(a.from)
@@ -96,23 +97,19 @@ func (s *clusterSession) compare(ctx context.Context) (*Recovery, error) {
 type positionAnswer struct {
 	from      wire.Peer
 	position  position
-	isUnready bool
+	isUnknown bool
 }
 
 // askPosition returns nil if the manager does not run.
-func (s *clusterSession) askPosition(ctx context.Context, to wire.Peer, own position) *positionAnswer {
-	p, cert, err := control.CallUnverified[struct{}, position](ctx, s.dialer, to, positionPath, &struct{}{})
+func (s *clusterSession) askPosition(ctx context.Context, to wire.Peer) *positionAnswer {
+	p, runs, err := control.CallUnverified[struct{}, position](ctx, s.dialer, to, positionPath, &struct{}{})
 	switch {
-	case err == nil:
-		return &positionAnswer{from: to, position: *p}
-	case errors.Is(err, control.ErrUnready):
-		return &positionAnswer{from: to, isUnready: true}
-	case cert.ID == "":
+	case !runs:
 		return nil
+	case err != nil:
+		return &positionAnswer{from: to, isUnknown: true}
 	}
-	// It runs but does not say, as the previous release. Its certificate's generation is an index that the swarm has had.
-	own.Log.Index = cert.Generation
-	return &positionAnswer{from: to, position: own}
+	return &positionAnswer{from: to, position: *p}
 }
 
 // nameOf names a manager by its address and its host name, or its ID if this manager's log does not have the name.
@@ -172,9 +169,8 @@ func (s *clusterSession) checkRecovery(ctx context.Context) error {
 	case r.Better != "":
 		return errkind.Errorf(errdefs.ErrConflict, "manager %s has newer state, which a recovery here would lose: run this command there. "+
 			"To discard that state, stop that manager first", r.Better)
-	case r.Unready != "":
-		return errkind.Errorf(errdefs.ErrConflict, "manager %s is locked or has a full disk, and may have newer state: unlock it or free disk space there. "+
-			"To discard its state, stop that manager first", r.Unready)
+	case r.Unknown != "":
+		return errkind.Errorf(errdefs.ErrConflict, "manager %s "+mayBeNewer+": check 'skep status' there. To discard its state, stop that manager first", r.Unknown)
 	}
 	return nil
 }
@@ -224,8 +220,8 @@ func (r *Recovery) Advice() string {
 		return ""
 	case r.Better != "":
 		return fmt.Sprintf("manager %s has newer state than this one: if most managers are gone permanently, follow 'skep status' there", r.Better)
-	case r.Unready != "":
-		return fmt.Sprintf("manager %s is locked or has a full disk, and may have newer state: follow 'skep status' there", r.Unready)
+	case r.Unknown != "":
+		return fmt.Sprintf("manager %s "+mayBeNewer+": follow 'skep status' there", r.Unknown)
 	}
 	return "if most managers are gone permanently, continue with this one alone: skep swarm init --force-new-cluster"
 }

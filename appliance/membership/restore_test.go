@@ -69,6 +69,10 @@ func TestRestore_TakesBackNodesThatAreAheadOfTheBackup(t *testing.T) {
 		t.Errorf("it has the ID %s, want %s, which workers expect at its address", got, second)
 	}
 	w.until("the worker is back", m2.sees("m1 worker down", "m2 manager ready reachable leader", "w1 worker ready"))
+	w.until("the swarm knows its key", func() bool {
+		n, _ := m2.snapshot().Nodes.Get(worker)
+		return bytes.Equal(n.KeyHash, pki.KeyHash(w1.Identity().Certificate.Leaf))
+	})
 	w.until("it has the new epoch", func() bool { return w1.Identity().Epoch == m2.Identity().Epoch })
 	w.until("the later node is refused", func() bool { return strings.Contains(late.Info(t.Context()).Error, "removed") })
 	for _, key := range m2.snapshot().Cluster().IPsecKeys.Keys {

@@ -52,6 +52,7 @@ func swarmRoutes() map[string]route {
 		},
 		"GET /skep/swarm/unlock-key": {
 			summary: "Show the unlock key",
+			params:  params{boolean("preview", "Do not let a new key take effect. Fetch it again once you have stored it.")},
 			details: "It needs a quorum. A key that nobody has fetched before takes effect once this response has been delivered. " + needsAutolock + bare,
 			returns: jsonOrText[swarm.UnlockKeyResponse](),
 		},

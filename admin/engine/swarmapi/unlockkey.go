@@ -31,7 +31,7 @@ const followTimeout = 5 * time.Second
 
 // getUnlockKey replies with an empty key if autolock is off.
 func (a *ClusterAPI) getUnlockKey(w http.ResponseWriter, r *http.Request) error {
-	return a.SendUnlockKey(w, r, func(s *store.Snapshot) error {
+	return a.SendUnlockKey(w, r, false, func(s *store.Snapshot) error {
 		var answer swarm.UnlockKeyResponse
 		if key := s.Cluster().UnlockKey; len(key) > 0 {
 			answer.UnlockKey = identity.FormatUnlockKey(key)
@@ -41,9 +41,9 @@ func (a *ClusterAPI) getUnlockKey(w http.ResponseWriter, r *http.Request) error 
 }
 
 // SendUnlockKey calls write to respond with the unlock key of a current state. Once that response has been delivered,
-// the previous key stops working.
-func (a *ClusterAPI) SendUnlockKey(w http.ResponseWriter, r *http.Request, write func(*store.Snapshot) error) error {
-	receivesKey := r.Method != http.MethodHead
+// the previous key stops working, unless it is only a preview.
+func (a *ClusterAPI) SendUnlockKey(w http.ResponseWriter, r *http.Request, isPreview bool, write func(*store.Snapshot) error) error {
+	receivesKey := r.Method != http.MethodHead && !isPreview
 	var c *object.Cluster
 	err := a.State.Change(r.Context(), func(s *store.Snapshot, tx *store.Tx) error {
 		if s.Cluster() == nil {

@@ -267,7 +267,7 @@ func (c client) swarm() {
 	for _, secret := range []string{"worker-token", "manager-token", "unlock-key", "ca"} {
 		c.do("POST /skep/swarm/rotate/"+secret, "")
 	}
-	c.get("/skep/swarm", "/skep/swarm/tokens/worker", "/skep/swarm/tokens/manager")
+	c.get("/skep/swarm", "/skep/swarm/tokens/worker", "/skep/swarm/tokens/manager", "/skep/swarm/unlock-key/local")
 	c.do("POST /skep/swarm/unlock", c.do("GET /skep/swarm/unlock-key", ""))
 	c.do("POST /skep/swarm/autolock", c.do("GET /skep/swarm/unlock-key", ""))
 }

@@ -193,7 +193,7 @@ func Swarm(snap *store.Snapshot, n *object.Node) (roots []byte, role swarm.NodeR
 		roots = Roots(&c.RootCA)
 	}
 	renew = max(n.Renew, n.MinGeneration)
-	if isKeyUnrecorded(n) {
+	if isUnrecordedFounder := len(n.KeyHash) == 0 && n.CertRole == swarm.NodeRoleManager; isUnrecordedFounder {
 		renew = max(renew, snap.Index)
 	}
 	return roots, Role(n), renew

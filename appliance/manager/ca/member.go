@@ -27,13 +27,9 @@ func RecogniseManager(snap *store.Snapshot, chain []*x509.Certificate, now time.
 	return who, err == nil
 }
 
-// hasLatestKey reports whether the owner of a chain has the key that the swarm has recorded for n.
+// hasLatestKey reports whether the owner of a chain has the key that the swarm has recorded for n. There is no record
+// after a restore, or for the first node of a swarm that an earlier release has created. Such a node is asked to renew
+// its certificate as soon as it connects.
 func hasLatestKey(n *object.Node, chain []*x509.Certificate) bool {
-	return isKeyUnrecorded(n) || pki.HasKey(chain, n.KeyHash)
-}
-
-// isKeyUnrecorded reports whether n created a swarm with an earlier release, and still has its first certificate. The
-// leader asks such a node to renew as soon as it connects.
-func isKeyUnrecorded(n *object.Node) bool {
-	return len(n.KeyHash) == 0 && n.CertRole == swarm.NodeRoleManager
+	return len(n.KeyHash) == 0 || pki.HasKey(chain, n.KeyHash)
 }

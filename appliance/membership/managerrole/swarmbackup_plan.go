@@ -58,7 +58,9 @@ func planRestore(snap *store.Snapshot, c *object.Cluster, self *object.Node, ind
 		}
 		n = n.Clone().(*object.Node)
 		if n.ManagerStatus == nil {
-			n.Renew = index // it may have changed its key since the backup, and the swarm must know its latest one
+			// It may have changed its key since the backup. A renewal records the key again.
+			n.KeyHash = nil
+			n.Renew = index
 			tx.Update(n)
 			continue
 		}

@@ -3,6 +3,7 @@ package control
 import (
 	"context"
 	"crypto/tls"
+	"errors"
 	"fmt"
 	"net"
 	"net/http"
@@ -53,11 +54,11 @@ func (d *Dialer) callAnonymous(ctx context.Context, to wire.Peer, path string, r
 }
 
 // CallUnverified is [CallAnonymous] without verifying the manager's certificate, which must only name that node of this
-// swarm. It also returns what the certificate says, even if the call then fails. Anybody may have sent both.
-func CallUnverified[Req, Resp any](ctx context.Context, d *Dialer, to wire.Peer, path string, req *Req) (*Resp, pki.Node, error) {
+// swarm. runs says whether that manager has responded at all, also if the call fails. Anybody may have sent the response.
+func CallUnverified[Req, Resp any](ctx context.Context, d *Dialer, to wire.Peer, path string, req *Req) (resp *Resp, runs bool, err error) {
 	addr, err := d.locate(to)
 	if err != nil {
-		return nil, pki.Node{}, err
+		return nil, false, err
 	}
 	cfg := &tls.Config{
 		MinVersion: tls.VersionTLS13, NextProtos: []string{protoH2}, InsecureSkipVerify: true,
@@ -77,11 +78,10 @@ func CallUnverified[Req, Resp any](ctx context.Context, d *Dialer, to wire.Peer,
 		return shake(ctx, d.cfg.Dial, d.links, addr, cfg)
 	})
 	if err != nil {
-		return nil, pki.Node{}, err
+		return nil, errors.Is(err, ErrUnready), err
 	}
-	n, _ := pki.Subject(conn.ConnectionState().PeerCertificates[0]) // the handshake has parsed it
-	resp := new(Resp)
-	return resp, n, callOnce(ctx, d.links, conn, path, req, resp)
+	resp = new(Resp)
+	return resp, true, callOnce(ctx, d.links, conn, path, req, resp)
 }
 
 // callOnce makes an anonymous call, and closes the connection.

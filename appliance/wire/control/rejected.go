@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 	"syscall"
 	"time"
 )
@@ -14,10 +15,15 @@ import (
 // first request. Whichever the client meets first, its caller must learn of the alert.
 
 // Rejected reports whether the other side refused the TLS handshake, as managers do if the
-// certificate has expired or leads to no trusted root.
+// certificate has expired or leads to no trusted root. Of joined errors, as from several managers, any one is enough.
 func Rejected(err error) bool {
-	e, ok := errors.AsType[*net.OpError](err)
-	return ok && e.Op == "remote error"
+	if joined, ok := err.(interface{ Unwrap() []error }); ok {
+		return slices.ContainsFunc(joined.Unwrap(), Rejected)
+	}
+	if e, ok := err.(*net.OpError); ok && e.Op == "remote error" { //nolint:errorlint // errors.As stops at the first
+		return true
+	}
+	return err != nil && Rejected(errors.Unwrap(err))
 }
 
 // Write hides that the other side has closed a connection whose alert may still be unread. The

@@ -2,6 +2,8 @@ package control_test
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -66,4 +68,12 @@ func TestRejected_WhateverTheClientMeetsFirst(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestRejected_AlsoAfterAManagerThatIsDown(t *testing.T) {
+	down := fmt.Errorf("m1: %w", &net.OpError{Op: "dial", Err: syscall.ETIMEDOUT})
+	refused := fmt.Errorf("m2: %w", &net.OpError{Op: "remote error", Err: errors.New("bad certificate")})
+	if !control.Rejected(fmt.Errorf("renew: %w", errors.Join(down, refused))) || control.Rejected(errors.Join(down, down)) {
+		t.Error("the order of the managers decides")
+	}
 }
