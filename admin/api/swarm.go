@@ -18,6 +18,8 @@ type SwarmState struct {
 	CARotation *CARotation    `json:",omitempty"`
 	// AwaitsKey is set while autolock is on, but has no effect because the swarm has no key yet.
 	AwaitsKey bool `json:",omitempty"`
+	// KeyPending is set while nobody has received the new unlock key, so that the previous one is still valid.
+	KeyPending bool `json:",omitempty"`
 	// NeedOldKey has the managers that the current unlock key does not open yet. Without a leader that is unknown, and it has all.
 	NeedOldKey []AwaitedNode `json:",omitempty"`
 }

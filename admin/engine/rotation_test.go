@@ -50,6 +50,9 @@ func TestRule_AKeyThatNobodyHasReceivedIsNeverTheOnlyKey(t *testing.T) {
 		if !unlockkey.Pending(m.store.Snapshot().Cluster()) || !strings.Contains(m.problems(), "is unfinished") {
 			t.Errorf("%s: a key that was not delivered is in effect: %s", name, m.problems())
 		}
+		if state := m.curl("GET /skep/swarm", "*/*", "").Body.String(); !strings.Contains(state, `"KeyPending":true`) {
+			t.Errorf("%s: the state is %s", name, state)
+		}
 		got := strings.TrimSpace(m.curl("GET /skep/swarm/unlock-key", "text/plain", "").Body.String())
 		c := m.store.Snapshot().Cluster()
 		if got == old || got != identity.FormatUnlockKey(pending) || !bytes.Equal(c.UnlockKey, pending) || unlockkey.Pending(c) || strings.Contains(m.problems(), "is unfinished") {

@@ -86,19 +86,20 @@ func TestSwarmAdmin_ChecksItsInput(t *testing.T) {
 		route, body string
 		status      int
 	}{
-		"bare key":      {unlock, key, 200},
-		"BOM and CRLF":  {unlock, "\ufeff" + key + "\r\n", 200},
-		"UTF-16":        {unlock, "\xff\xfe" + strings.Join(strings.Split(key+"\r\n", ""), "\x00") + "\x00", 200},
-		"JSON":          {unlock, `{"UnlockKey": "` + key + `"}`, 200},
-		"wrong key":     {unlock, identity.FormatUnlockKey(seal.NewSecret()), 401},
-		"empty":         {unlock, "", 400},
-		"truncated":     {unlock, key[:40], 400},
-		"broken JSON":   {unlock, `{"UnlockKey": "` + key, 400},
-		"oversized":     {unlock, key + strings.Repeat(" ", api.MaxKeyFile), 400},
-		"another node":  {unlock + "?node=m2", key, 400},
-		"a spec":        {"POST /skep/swarm/rotate/ca", `{"CAConfig":{}}`, 400},
-		"not a new key": {"POST /skep/swarm/rotate/unlock-key", key[:40], 400},
-		"a version":     {"POST /skep/swarm/rotate/worker-token?version=1", "", 400},
+		"bare key":         {unlock, key, 200},
+		"BOM and CRLF":     {unlock, "\ufeff" + key + "\r\n", 200},
+		"UTF-16":           {unlock, "\xff\xfe" + strings.Join(strings.Split(key+"\r\n", ""), "\x00") + "\x00", 200},
+		"JSON":             {unlock, `{"UnlockKey": "` + key + `"}`, 200},
+		"wrong key":        {unlock, identity.FormatUnlockKey(seal.NewSecret()), 401},
+		"empty":            {unlock, "", 400},
+		"truncated":        {unlock, key[:40], 400},
+		"broken JSON":      {unlock, `{"UnlockKey": "` + key, 400},
+		"oversized":        {unlock, key + strings.Repeat(" ", api.MaxKeyFile), 400},
+		"another node":     {unlock + "?node=m2", key, 400},
+		"a spec":           {"POST /skep/swarm/rotate/ca", `{"CAConfig":{}}`, 400},
+		"not a new key":    {"POST /skep/swarm/rotate/unlock-key", key[:40], 400},
+		"a blank key file": {"POST /skep/swarm/rotate/unlock-key", "\r\n", 400},
+		"a version":        {"POST /skep/swarm/rotate/worker-token?version=1", "", 400},
 	} {
 		if w := m.curl(c.route, "*/*", c.body); w.Code != c.status || strings.Contains(w.Body.String(), key[:30]) {
 			t.Errorf("%s: got %d %s, want %d without the key", name, w.Code, w.Body, c.status)

@@ -1,6 +1,7 @@
 package swarmadmin
 
 import (
+	"bytes"
 	"net/http"
 	"net/url"
 	"strings"
@@ -40,7 +41,8 @@ func (h handlers) rotateUnlockKey(w http.ResponseWriter, r *http.Request) error 
 	}
 	// That is what curl sends for a key file that is empty or missing. Its user would not save the key of the response.
 	isEmptyFile := r.Header.Get("Content-Length") == "0" && r.Header.Get("Content-Type") == "application/x-www-form-urlencoded"
-	if isEmpty(body) && !isEmptyFile {
+	isBlankFile := len(body) > 0 && len(bytes.TrimSpace(body)) == 0
+	if isEmpty(body) && !isEmptyFile && !isBlankFile {
 		if err := h.cluster.BeginKeyRotation(r.Context()); err != nil {
 			return err
 		}

@@ -61,6 +61,7 @@ func (h handlers) addSwarm(ctx context.Context, state *api.SwarmState) {
 	state.Managers = managersOf(s, hasLeader)
 	state.CARotation = rotationOf(s, c)
 	state.AwaitsKey = swarmstate.AwaitsUnlockKey(c)
+	state.KeyPending = unlockkey.Pending(c)
 	state.NeedOldKey = awaited(unlockkey.NeedOldKey(s))
 	if hasHadKey := c.KEKVersion > 0 || len(c.UnlockKey) > 0; hasHadKey && !hasLeader {
 		// This manager may have missed a rotation, and an empty list would let its caller delete the previous key.

@@ -49,11 +49,7 @@ func (r *run) setKey(ctx context.Context) error {
 	var state api.SwarmState
 	stateErr := apiclient.Get(ctx, r.swarm.manager, "/skep/swarm", &state)
 	if r.swarm.state.autolock && !state.AwaitsKey {
-		current, err := r.swarm.manager.SwarmGetUnlockKey(ctx)
-		if err != nil {
-			return err
-		}
-		return r.handOver(current.Key, saved)
+		return r.handOverCurrent(ctx, saved)
 	}
 	if errors.Is(stateErr, apiclient.ErrNoRoute) {
 		return errors.New("this manager's version of Skep does not accept an unlock key from the client: run 'skep swarm update --autolock' first")
@@ -68,6 +64,19 @@ func (r *run) setKey(ctx context.Context) error {
 		return err
 	}
 	return apiclient.Post(ctx, r.swarm.manager, autolockPath, swarm.UnlockRequest{UnlockKey: key}, nil)
+}
+
+// handOverCurrent gives the swarm's key to the user. One that nobody has fetched yet takes effect only after that.
+func (r *run) handOverCurrent(ctx context.Context, saved string) error {
+	var current swarm.UnlockKeyResponse
+	if err := apiclient.Get(ctx, r.swarm.manager, "/skep/swarm/unlock-key?preview=true", &current); err != nil {
+		return err
+	}
+	if err := r.handOver(current.UnlockKey, saved); err != nil {
+		return err
+	}
+	_, err := r.swarm.manager.SwarmGetUnlockKey(ctx)
+	return err
 }
 
 // handOver gives the key to the user. saved is the one that is already in the user's file, if any.
