@@ -45,6 +45,7 @@ func (n *node) newAPI() (*engine.API, error) {
 		Reports:          n.diagnosis.reports.All,
 		Memory:           &n.diagnosis.reports.Memory,
 		OwnKey:           func() seal.Secret { return n.member.keys.UnlockKey() },
+		HoldStop:         n.stops.hold,
 		NeverOlder:       n.machine.nextBoot.Levels.NeverOlder(),
 		Readdress:        n.member.membership.Readdress,
 		ReadCompose:      mounts.ReadObjects,

@@ -60,6 +60,7 @@ type node struct {
 	// inheritedKey is the unlock key that the node's previous process passed on, so that an automatic restart does
 	// not lock the node. It is cleared once it has been tried on the keystore.
 	inheritedKey seal.Secret
+	stops        stopHolds
 	// fatal receives an error after which the process must exit at once, without closing its parts.
 	fatal chan error
 }
@@ -72,6 +73,7 @@ func newNode(cfg *config.Config, logs io.Writer) *node {
 	n := &node{
 		machine: m, member: new(member), network: new(netStack), audits: &auditLogs{machine: m},
 		logger: logger, journal: eventlog.NewJournal(), recorder: exporter.NewRecorder(), fatal: make(chan error, 1),
+		stops: newStopHolds(),
 	}
 	m.flaws = nodefile.Flaws{Unused: func() string { return m.file.Problem() }, Logger: logger}
 	m.links = machineLinks{network: n.network, unlocked: &n.member.unlocked, logger: logger}
@@ -96,6 +98,8 @@ func (n *node) runAndClose(ctx context.Context) error {
 	// If the machine shuts down, the node keeps running until it has handed its volumes over to other nodes.
 	ctx, cancel := n.machine.shutdown.Outlast(ctx)
 	defer cancel()
+	ctx, cancelHeld := n.stops.outlast(ctx)
+	defer cancelHeld()
 	ended := make(chan error, 1)
 	go func() { // outlives this call only after a fatal error, and then the process exits
 		err := n.boot(ctx)

@@ -72,6 +72,8 @@ type Config struct {
 	NetworksPrepared func() bool
 	// OwnKey returns the unlock key that this node would need at its next start, if any. It may be nil.
 	OwnKey func() seal.Secret
+	// HoldStop delays a stop of the node until release is called. It may be nil.
+	HoldStop func() (release func())
 	// NeverOlder is set if this node has begun with its present format level.
 	NeverOlder bool
 	// Machine returns the problems of this machine. It may be nil.

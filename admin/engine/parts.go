@@ -89,7 +89,7 @@ func (a *API) addSwarm(c *Config) {
 		Logs: &swarmapi.LogAPI{Swarm: c.Swarm, State: a.State, TaskLogs: c.TaskLogs, KeptLogs: c.KeptLogs, Containers: c.Containers, Nodes: a.Nodes},
 		Cluster: &swarmapi.ClusterAPI{
 			Router: a.Router, Swarm: c.Swarm, State: a.State, Nodes: a.Nodes, CheckDeparture: c.CheckDeparture,
-			OwnKey: c.OwnKey,
+			OwnKey: c.OwnKey, HoldStop: c.HoldStop,
 		},
 		Nodes: a.Nodes, Volumes: a.parts.swarmVolumes,
 		ResolveImage: c.resolveImage, TaggedAt: c.TaggedAt, DeclaredVolumes: c.DeclaredVolumes,

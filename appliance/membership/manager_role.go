@@ -102,6 +102,15 @@ func WayOut(err error, dir string) error {
 		"If there are none, restore the directory from a backup", err, dir)
 }
 
+// wayOut is [WayOut] with a recovery as the last resort, unless another manager might have newer state.
+func (s *clusterSession) wayOut(err error) error {
+	err = WayOut(err, s.replicas.Path())
+	if !errors.Is(err, replica.ErrDamaged) || len(s.otherManagers()) > 0 {
+		return err
+	}
+	return fmt.Errorf("%w, or continue with the data that is still readable: docker swarm init --force-new-cluster", err)
+}
+
 // runWorker runs what a worker has beside the agent, until the certificate changes.
 func (s *clusterSession) runWorker(ctx context.Context, changed <-chan struct{}) error {
 	ctx, end := context.WithCancel(ctx)
@@ -134,7 +143,7 @@ func (s *clusterSession) runManagerRoleOnce(ctx context.Context) error {
 	defer closePort()
 	h, err := managerrole.Open(pctx, s.roleConfig())
 	if err != nil {
-		return unfit(WayOut(err, s.replicas.Path()))
+		return unfit(s.wayOut(err))
 	}
 	s.unfit.set(nil)
 	hctx, end := context.WithCancelCause(ctx)
@@ -159,7 +168,7 @@ func (s *clusterSession) runManagerRoleOnce(ctx context.Context) error {
 		return cause
 	}
 	if errors.Is(err, replica.ErrDamaged) {
-		return unfit(WayOut(err, s.replicas.Path()))
+		return unfit(s.wayOut(err))
 	}
 	return err
 }

@@ -32,6 +32,8 @@ type ClusterAPI struct {
 	Nodes  *remote.Client
 	// OwnKey returns the unlock key that this node would need at its next start, if any. It may be nil.
 	OwnKey func() seal.Secret
+	// HoldStop delays a stop of the node until release is called. It may be nil.
+	HoldStop func() (release func())
 	// CheckDeparture refuses the loss of a node with the last copy of a needed image; "" is this node. It may be nil.
 	CheckDeparture func(ctx context.Context, node string) error
 

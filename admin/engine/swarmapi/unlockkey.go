@@ -67,14 +67,28 @@ func (a *ClusterAPI) SendUnlockKey(w http.ResponseWriter, r *http.Request, isPre
 	case !receivesKey || !unlockkey.Pending(s.Cluster()):
 		return write(s)
 	}
+	return a.deliver(w, r, s, write)
+}
+
+// deliver responds with the pending key of s, and then makes it the only one.
+func (a *ClusterAPI) deliver(w http.ResponseWriter, r *http.Request, s *store.Snapshot, write func(*store.Snapshot) error) error {
+	// A script that has the key may restart the node at once, and expects it to be locked then.
+	if a.HoldStop != nil {
+		defer a.HoldStop()()
+	}
 	if err := admin.Deliver(w, r, func() error { return write(s) }); err != nil {
 		return err
 	}
+	ctx, key := context.WithoutCancel(r.Context()), s.Cluster().UnlockKey
 	// If this fails, both keys stay valid, and status says so.
-	return a.State.Change(context.WithoutCancel(r.Context()), func(_ *store.Snapshot, tx *store.Tx) error {
-		unlockkey.Confirm(tx, s.Cluster().UnlockKey)
+	err := a.State.Change(ctx, func(_ *store.Snapshot, tx *store.Tx) error {
+		unlockkey.Confirm(tx, key)
 		return nil
 	})
+	if err == nil {
+		_, _ = a.awaitManagers(ctx, key) // status names the managers that lag
+	}
+	return err
 }
 
 // awaitManagers waits a few seconds for the running managers to accept key, which a script that restarts them next

@@ -52,6 +52,7 @@ func files() []file {
 		{"keystore", refuses, refuses, ""},
 		{"lock", whole, whole, ""},
 		{"network/cards.json", whole, whole, ""},
+		{"network/control-address", whole, whole, ""},
 		{"network/networks.json", whole, tells, ""},
 		{"networks", whole, tells, ""},
 		{"node-file/*", whole, whole, ""},
