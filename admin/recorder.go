@@ -87,11 +87,17 @@ func (m *Mux) record(w http.ResponseWriter, r *http.Request, caller Principal, p
 	for i, name := range params {
 		values[i] = r.PathValue(name)
 	}
-	return &recorder{ResponseWriter: w, mux: m, body: sha256.New(), line: Record{
+	line := NewRecord(caller)
+	line.Pattern, line.Object, line.Query = r.Pattern, clip(strings.Join(values, "/")), clip(r.URL.RawQuery)
+	return &recorder{ResponseWriter: w, mux: m, body: sha256.New(), line: line}
+}
+
+// NewRecord begins the audit record of a change that caller is allowed to ask for.
+func NewRecord(caller Principal) Record {
+	return Record{
 		Time: time.Now(), Request: rand.Text(), Decision: "allow",
 		Principal: clip(caller.Name), Transport: caller.Transport, Detail: clip(caller.Detail), Role: caller.Role.String(),
-		Pattern: r.Pattern, Object: clip(strings.Join(values, "/")), Query: clip(r.URL.RawQuery),
-	}}
+	}
 }
 
 // settle records the status, once. If that fails, it replies with the error.

@@ -51,6 +51,7 @@ func (n *node) newAPI() (*engine.API, error) {
 		ReadCompose:      mounts.ReadObjects,
 		ChooseHome:       scheduler.HomeFor,
 		Self:             n.front,
+		Audit:            func(r admin.Record) error { return n.audits.main.Append(r) },
 		Ports:            ports.List,
 		FacesInternet:    ports.FacesInternet,
 		Usages:           taskUsages(n.workloads.containers),

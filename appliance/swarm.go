@@ -3,6 +3,7 @@ package appliance
 import (
 	"context"
 	"net/netip"
+	"time"
 
 	"skep/admin/engine/remote"
 	"skep/admin/problems"
@@ -101,6 +102,10 @@ func (n *node) membershipParts() membership.Parts {
 			Releases:    func(ctx context.Context, s store.Proposer) error { return n.api.CarryOutReleases(ctx, s) },
 			CopyImages:  n.images.copier(),
 			SaveState:   n.images.stateSaver().Run,
+			// An automatic rollback passes the API's steps for a change of a service.
+			RollBack: func(ctx context.Context, tx *store.Tx, svc *object.Service, reason string, now time.Time) error {
+				return n.api.RollBackFailedUpdate(ctx, tx, svc, reason, now)
+			},
 		},
 		// These loops run on every manager.
 		WithReplica: []func(context.Context, store.Proposer) error{

@@ -58,14 +58,14 @@ func newManager(tb testing.TB) *manager {
 	m.role.Store(int64(admin.Admin))
 	m.state.Write(tb, func(tx *store.Tx) { tx.Create(storetest.Ingress()) })
 	logger := slog.New(slog.DiscardHandler)
+	audit := must(admin.OpenAudit(m.auditDir, unsealed{}))
 	var handler http.Handler
 	api := must(engine.New(engine.Config{
 		Self:  http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { handler.ServeHTTP(w, r) }),
 		Swarm: m, Containers: struct{ hostapi.Containers }{}, Volumes: struct{ hostapi.Volumes }{}, Images: noRegistry{}, Networks: machine{},
 		TaskLogs: machine{}, Host: machine{}, Events: eventlog.NewJournal(), Connect: connect, ReadCompose: mounts.ReadObjects, Logger: logger,
-		MachineRoutes: m.forecastRoutes(),
+		MachineRoutes: m.forecastRoutes(), Audit: audit.Append,
 	}))
-	audit := must(admin.OpenAudit(m.auditDir, unsealed{}))
 	handler = api.Versioned(must(admin.NewMux(admin.MuxConfig{Routes: append(api.Routes(), dashboard.Routes()...), Audit: audit, Logger: logger})))
 	m.Server = httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if reply := m.sites.Load(); reply != nil && strings.HasSuffix(r.URL.Path, "/skep/http") {

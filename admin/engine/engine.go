@@ -33,6 +33,7 @@ import (
 	"skep/exec/logline"
 	"skep/pki/seal"
 	"skep/store"
+	"skep/store/object"
 )
 
 // Config holds what the API uses. All fields are required unless they say otherwise.
@@ -96,8 +97,10 @@ type Config struct {
 	ChooseHome volumeapi.ChooseHome
 	// ReadCompose returns the objects of a Compose file. It may be nil.
 	ReadCompose func(ctx context.Context, name string, req api.StackRequest) (api.StackObjects, error)
-	// Self serves the whole API, with roles and audit. Releases send their requests to it. Without it there are none.
+	// Self serves the whole API, with roles and audit. Deploys send requests to it. Without it there are no releases.
 	Self http.Handler
+	// Audit appends to the audit log of Self. It may be nil if Self is.
+	Audit func(admin.Record) error
 	// Ports lists the ports at which this machine answers the internet. It may be nil.
 	Ports func(context.Context) (api.Ports, error)
 	// FacesInternet reports whether the internet may reach this machine. It may be nil.
@@ -148,6 +151,8 @@ func New(c Config) (*API, error) {
 		return nil, errors.New("engine: swarm, host, events and logger are required")
 	case c.Containers == nil, c.Images == nil, c.Volumes == nil, c.Networks == nil, c.TaskLogs == nil:
 		return nil, errors.New("engine: the node's runtime is required")
+	case c.Self != nil && c.Audit == nil:
+		return nil, errors.New("engine: releases need the audit log")
 	}
 	a := &API{
 		Config: c,
@@ -220,6 +225,11 @@ func (a *API) Versioned(next http.Handler) http.Handler { return a.Router.Versio
 // CarryOutReleases is a loop of the leader; see [stackapi.API.CarryOut].
 func (a *API) CarryOutReleases(ctx context.Context, s store.Proposer) error {
 	return a.parts.stacks.CarryOut(ctx, s)
+}
+
+// RollBackFailedUpdate is for the leader's orchestrator; see [swarmapi.API.RollBackFailedUpdate].
+func (a *API) RollBackFailedUpdate(ctx context.Context, tx *store.Tx, svc *object.Service, reason string, now time.Time) error {
+	return a.parts.cluster.RollBackFailedUpdate(ctx, tx, svc, reason, now)
 }
 
 // UpdateAcceptedWording is a loop of each manager; see [skepapi.MonitorAPI.UpdateAcceptedWording].

@@ -300,6 +300,7 @@ func newNodeWith(tb testing.TB, change func(*engine.Config)) *node {
 	}
 	var versioned http.Handler
 	cfg.Self = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { versioned.ServeHTTP(w, r) })
+	cfg.Audit = func(r admin.Record) error { return n.audit.Append(r) }
 	change(&cfg)
 	api, err := engine.New(cfg)
 	if err != nil {

@@ -96,7 +96,7 @@ func (a *API) addSwarm(c *Config) {
 		ReadCompose: c.ReadCompose, Volatile: c.Volatile, DockerPaths: c.DockerPaths, FacesInternet: c.FacesInternet,
 	}
 	a.parts.runs = &runapi.API{Router: a.Router, State: a.State, Services: a.parts.cluster, Guard: a.parts.guard, Nodes: a.Nodes, Containers: c.Containers}
-	a.parts.stacks = &stackapi.API{Router: a.Router, State: a.State, Services: a.parts.cluster, Self: c.Self}
+	a.parts.stacks = &stackapi.API{Router: a.Router, State: a.State, Services: a.parts.cluster, Self: c.Self, Audit: c.Audit}
 }
 
 func (c *Config) resolveImage(ctx context.Context, ref string, auth *registry.AuthConfig) (imagetag.Resolution, error) {

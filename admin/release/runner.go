@@ -34,7 +34,7 @@ const (
 type Runner struct {
 	// Look reads the present state of the stack.
 	Look Look
-	// Send makes the request of a step; see [Send].
+	// Send carries out a step.
 	Send func(ctx context.Context, step *object.ReleaseStep, now State) error
 	// Save is called with the release whenever that has changed. Its error ends the run.
 	Save func(context.Context, *object.Release) error
@@ -168,7 +168,8 @@ func (cur *run) retriesExhausted(err error) bool {
 		cur.failingSince = time.Now()
 	}
 	limit := failureGrace
-	refused := errdefs.IsInvalidArgument(err) || errdefs.IsPermissionDenied(err) || errdefs.IsNotFound(err) || errdefs.IsConflict(err) || errdefs.IsNotImplemented(err)
+	refused := errdefs.IsInvalidArgument(err) || errdefs.IsPermissionDenied(err) || errdefs.IsNotFound(err) || errdefs.IsConflict(err) || errdefs.IsNotImplemented(err) ||
+		errdefs.IsFailedPrecondition(err) || errdefs.IsOutOfRange(err) || errdefs.IsAlreadyExists(err)
 	if refused {
 		limit = rejectionGrace
 	}

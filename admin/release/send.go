@@ -38,19 +38,3 @@ func Send(ctx context.Context, c client.ServiceAPIClient, step *object.ReleaseSt
 	updated, err := c.ServiceUpdate(ctx, live.ID, client.ServiceUpdateOptions{Version: live.Version, Spec: spec, EncodedRegistryAuth: auth})
 	return updated.Warnings, err
 }
-
-// sendingKey is the context key that marks a release's requests. Its value says whether jobs must not run.
-type sendingKey struct{}
-
-// Sending marks the context of a request that a manager makes to its own API for a step. The handlers read the mark
-// with [IsSent]. Such requests stay within the process, so no client can set the mark.
-func Sending(ctx context.Context, r *object.Release, step *object.ReleaseStep) context.Context {
-	return context.WithValue(ctx, sendingKey{}, r.IsRollback() || step.Skips)
-}
-
-// IsSent reads the mark of [Sending]. ofRelease is set if the request belongs to a release, whose plan has already
-// pinned the images. skipsJobs is set if the request must run no job or pre-deploy command, as in a rollback.
-func IsSent(ctx context.Context) (ofRelease, skipsJobs bool) {
-	skipsJobs, ofRelease = ctx.Value(sendingKey{}).(bool)
-	return ofRelease, skipsJobs
-}

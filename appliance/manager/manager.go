@@ -65,6 +65,8 @@ type Config struct {
 	Rescheduler func(context.Context, store.Proposer) error
 	// Releases is the loop that carries out the releases of stacks.
 	Releases func(context.Context, store.Proposer) error
+	// RollBack writes the rollback of a failed update.
+	RollBack orchestrator.RollBack
 	// Volumes reaches the nodes that have the swarm's volumes.
 	Volumes volumerpc.Nodes
 	// Listen and Leads are for the leases of volumes: see [volumes.Config].
@@ -101,7 +103,7 @@ func (m *Manager) Run(ctx context.Context) error {
 		return fmt.Errorf("take over from an older leader: %w", err)
 	}
 	loops := []duty{
-		{"orchestrator", orchestrator.Run},
+		{"orchestrator", func(ctx context.Context, s store.Proposer) error { return orchestrator.Run(ctx, s, m.cfg.RollBack) }},
 		{"allocator", func(ctx context.Context, s store.Proposer) error { return allocator.Run(ctx, s, m.cfg.Routed) }},
 		{"scheduler", func(ctx context.Context, s store.Proposer) error { return scheduler.Run(ctx, s, m.cfg.Scheduled) }},
 		{"enforcer", enforcer.Run},

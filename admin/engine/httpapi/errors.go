@@ -41,8 +41,8 @@ func statuses() []struct {
 	}
 }
 
-// statusOf returns the status for an error, and whether its kind is in the table.
-func statusOf(err error) (status int, known bool) {
+// StatusOf returns the status for an error, and whether its kind is in the table.
+func StatusOf(err error) (status int, known bool) {
 	for _, row := range statuses() {
 		if errors.Is(err, row.kind) {
 			return row.status, true
@@ -54,7 +54,7 @@ func statusOf(err error) (status int, known bool) {
 // fail replies with err. If the reply has begun, it ends the connection.
 func (rt *Router) fail(w *tracked, r *http.Request, err error) {
 	gone := r.Context().Err() != nil
-	status, known := statusOf(err)
+	status, known := StatusOf(err)
 	if !known && !gone {
 		rt.Logger.ErrorContext(r.Context(), "failed request", "pattern", r.Pattern, "err", err)
 	}

@@ -149,7 +149,7 @@ func unreadBytes(conn net.Conn) (n int) {
 
 // Refuse sends an error in place of the stream.
 func (x *HijackedConn) Refuse(err error) {
-	status, _ := statusOf(err)
+	status, _ := StatusOf(err)
 	body, _ := json.Marshal(common.ErrorResponse{Message: err.Error()})
 	_, _ = fmt.Fprintf(x.conn, "HTTP/1.1 %d %s\r\nContent-Type: application/json\r\nContent-Length: %d\r\nConnection: close\r\n\r\n%s",
 		status, http.StatusText(status), len(body), body)

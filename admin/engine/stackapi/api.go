@@ -1,11 +1,11 @@
 // Package stackapi implements the routes below /skep/stacks/, which deploy a stack, roll it back, and return its
 // history and its stored Compose file. It also has the leader's loop that runs releases ([API.CarryOut]).
 //
-// A deploy takes many requests to Docker's API, and must finish even if the client disconnects. Each deploy or rollback
+// A deploy changes many services, and must finish even if the client disconnects. Each deploy or rollback
 // is therefore stored in the swarm as a release. A request only plans the release, checks it with the caller's
-// permissions, and stores it (submit.go, rollback.go, record.go). The leader then sends the release's requests to its
-// own API, with the name and role of the release's author (leader.go). The logic of planning and of deciding the
-// outcome is in package release.
+// permissions, and stores it (submit.go, rollback.go, record.go). The leader then takes each step through the
+// pipeline of services, with the name and role of the release's author (leader.go, send.go). The logic of planning and
+// of deciding the outcome is in package release.
 package stackapi
 
 import (
@@ -25,9 +25,11 @@ type API struct {
 	Router   *httpapi.Router
 	State    *swarmstate.State
 	Services *swarmapi.API
-	// Self serves the node's whole API, to which the steps of releases are sent. If it is nil, releases are left to
-	// the client.
+	// Self serves the node's whole API, through which a deploy creates networks, secrets and volumes, and asks other
+	// nodes. If it is nil, releases are left to the client.
 	Self http.Handler
+	// Audit records the steps of releases. It may be nil if Self is.
+	Audit func(admin.Record) error
 
 	// storing is held from the upload of a deploy's secrets until its release is stored, so that two deploys through
 	// this manager do not keep replacing each other's data.

@@ -134,12 +134,8 @@ func asAuthor(ctx context.Context, r *object.Release, restricted bool) context.C
 	return admin.WithPrincipal(ctx, admin.Principal{Name: r.By, Transport: "release", Detail: r.ID, Role: role})
 }
 
-// run runs a release through this node's own API, and saves its progress in the store. It modifies r.
+// run runs a release, and saves its progress in the store. It modifies r.
 func (a *API) run(ctx context.Context, s store.Proposer, r *object.Release) error {
-	self, err := a.client()
-	if err != nil {
-		return err
-	}
 	// The specs of the stored release can change while it runs: through "secret update", or when further requests are
 	// added to a recorded release. saved is compared with the stored release to detect that. This worker then exits,
 	// and the next one reads the new specs.
@@ -157,9 +153,7 @@ func (a *API) run(ctx context.Context, s store.Proposer, r *object.Release) erro
 				return errSuperseded
 			}
 			// An admin's rollback must not give an admin's rights to a spec that was written without them.
-			ctx = asAuthor(release.Sending(ctx, r, step), r, step.Restricted && r.IsRollback())
-			_, err := release.Send(ctx, self, step, now) // the user got the warnings with the plan
-			return err
+			return a.send(asAuthor(ctx, r, step.Restricted && r.IsRollback()), r, step, now)
 		},
 		Save: func(ctx context.Context, r *object.Release) error {
 			before := saved

@@ -15,7 +15,7 @@ import (
 	"skep/store/errkind"
 )
 
-// client returns a Docker client for this node's own API. Releases are sent through it, so that each step passes the
+// client returns a Docker client for this node's own API. What a deploy creates through it passes the
 // same checks and is audited like a user's request. The requests never leave the process, and their caller is the
 // principal in their context.
 func (a *API) client() (client.APIClient, error) {

@@ -6,7 +6,6 @@ import (
 
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/swarm"
-	"github.com/moby/moby/client"
 
 	"skep/admin"
 	"skep/admin/api"
@@ -177,9 +176,8 @@ func (a *API) deployFile(ctx context.Context, stack string, req api.StackRequest
 	case req.Digest != "" && req.Digest != plan.Digest:
 		return reply, errkind.Errorf(errdefs.ErrConflict, "nothing is deployed: the stack has changed since the preview")
 	}
-	self, err := a.client()
-	if err != nil {
-		return reply, err
+	if a.Self == nil {
+		return reply, errkind.Errorf(errdefs.ErrNotImplemented, "this server cannot run releases")
 	}
 	ctx = context.WithoutCancel(ctx) // closing the browser's page must not leave the stack half deployed
 	file := api.StackFile{Compose: req.Compose, Variables: req.Variables}
@@ -196,12 +194,12 @@ func (a *API) deployFile(ctx context.Context, stack string, req api.StackRequest
 		reply.Run = nil // the dashboard cannot run a release
 		return reply, err
 	}
-	return a.sendNow(ctx, self, reply, file)
+	return a.sendNow(ctx, reply, file)
 }
 
 // sendNow sends the steps of a release that the swarm cannot store, within the dashboard's request, and then keeps
 // the file. Nobody could continue the release later, so it sends all steps at once and does not wait for the outcome.
-func (a *API) sendNow(ctx context.Context, self client.APIClient, reply api.ReleaseReply, file api.StackFile) (api.ReleaseReply, error) {
+func (a *API) sendNow(ctx context.Context, reply api.ReleaseReply, file api.StackFile) (api.ReleaseReply, error) {
 	r := reply.Run
 	reply.Run = nil
 	r.AtOnce = true
@@ -215,8 +213,7 @@ func (a *API) sendNow(ctx context.Context, self client.APIClient, reply api.Rele
 			return swarmstate.Stack(s, r.Stack), nil
 		},
 		Send: func(ctx context.Context, step *object.ReleaseStep, now release.State) error {
-			_, err := release.Send(release.Sending(ctx, r, step), self, step, now) // the user got the warnings with the plan
-			return err
+			return a.send(ctx, r, step, now)
 		},
 		Save: func(context.Context, *object.Release) error { return nil },
 	}

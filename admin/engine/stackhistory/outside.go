@@ -11,6 +11,7 @@ import (
 
 	"skep/admin"
 	"skep/admin/api"
+	"skep/admin/engine/pipeline"
 	"skep/admin/engine/swarmstate"
 	"skep/admin/release"
 	"skep/store"
@@ -19,25 +20,55 @@ import (
 )
 
 // A stack's services can also be changed outside a release, with "docker stack deploy" or "docker service update". Such
-// a change must not interrupt a migration or race with a running release, and must appear in the history. The handlers
-// of Docker's API therefore call the functions in this file for each change of a service or a secret. The functions do
-// nothing for a stack without releases, or for a request that is itself a step of a release.
+// a change must not interrupt a migration or race with a running release, and must appear in the history. The functions
+// in this file do nothing for a stack without releases.
 
-// lastFor returns the last release of a spec's stack. It returns nil if the service is in no stack, the stack has no
-// releases, or the request is a step of a release.
-func lastFor(ctx context.Context, s *store.Snapshot, spec *swarm.ServiceSpec) *object.Release {
+// Step admits and records the changes of a stack's services that come from outside a release.
+func Step() pipeline.Step {
+	return pipeline.Step{
+		For: pipeline.Request | pipeline.Rollback,
+		Check: func(_ context.Context, c *pipeline.Change) (err error) {
+			switch {
+			case c.Old == nil:
+			case c.Is(pipeline.Rollback): // it restores the spec as it was, without the stack's defaults
+				_, err = admit(c.State, object.Copy(c.Spec), c.ReplacesTasks())
+			default:
+				var warnings []string
+				warnings, err = admit(c.State, c.Spec, c.ReplacesTasks())
+				c.Warnings = append(c.Warnings, warnings...)
+			}
+			return err
+		},
+		Apply: func(ctx context.Context, c *pipeline.Change, tx *store.Tx) error {
+			record(ctx, tx, c.New, c.Is(pipeline.Rollback))
+			return nil
+		},
+	}
+}
+
+// SweepAfterRemoval runs [Sweep] if the service that c has removed was in a stack with a stored file or releases.
+func SweepAfterRemoval(ctx context.Context, state *swarmstate.State, c *pipeline.Change) {
+	stack := c.Old.Spec.Labels[api.StackLabel]
+	if _, hasFile := c.State.Stacks.Get(stack); hasFile || c.State.LastRelease(stack) != nil {
+		Sweep(ctx, state)
+	}
+}
+
+// lastFor returns the last release of a spec's stack. It returns nil if the service is in no stack, or the stack has no
+// releases.
+func lastFor(s *store.Snapshot, spec *swarm.ServiceSpec) *object.Release {
 	stack := spec.Labels[api.StackLabel]
-	if ofRelease, _ := release.IsSent(ctx); ofRelease || stack == "" {
+	if stack == "" {
 		return nil
 	}
 	return s.LastRelease(stack)
 }
 
-// Admit checks the new spec of a service, adds its stack's update defaults to it, and returns warnings. It rejects a
+// admit checks the new spec of a service, adds its stack's update defaults to it, and returns warnings. It rejects a
 // spec that would interrupt the service's migration, or a deploy that a running release is about to overwrite.
 // replacesTasks says whether the spec changes what the tasks run.
-func Admit(ctx context.Context, s *store.Snapshot, spec *swarm.ServiceSpec, replacesTasks bool) (warnings []string, _ error) {
-	last := lastFor(ctx, s, spec)
+func admit(s *store.Snapshot, spec *swarm.ServiceSpec, replacesTasks bool) (warnings []string, _ error) {
+	last := lastFor(s, spec)
 	if last == nil {
 		return nil, nil
 	}
@@ -68,10 +99,10 @@ func interruptsByAccident(live *swarm.Service, spec *swarm.ServiceSpec, replaces
 	return !isForced && len(api.DiffSpecs(live.Spec.Mode, spec.Mode)) == 0
 }
 
-// Record adds a release to the transaction that creates or updates service o, if that change is a deploy (see
+// record adds a release to the transaction that creates or updates service o, if that change is a deploy (see
 // [release.Record]). isRollback is set for "service rollback".
-func Record(ctx context.Context, tx *store.Tx, o *object.Service, isRollback bool) {
-	last := lastFor(ctx, tx.Base(), &o.Spec)
+func record(ctx context.Context, tx *store.Tx, o *object.Service, isRollback bool) {
+	last := lastFor(tx.Base(), &o.Spec)
 	if last == nil {
 		return
 	}

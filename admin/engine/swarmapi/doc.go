@@ -5,6 +5,8 @@
 // request specifies the version of the object that it is based on, so that a client cannot
 // unknowingly overwrite another client's change.
 //
+// Every change of a service passes the steps that servicesteps.go lists; see package pipeline.
+//
 // The files labels*.go check the skep.* labels of a service and of its container. They refuse misspelled or
 // misplaced names, and invalid values. Labels that a service already has are not checked again, so a stored service
 // can always be scaled and deployed.
@@ -13,6 +15,6 @@
 // the caller's rights. Such labels are dormant: they have no effect until a request changes them and passes the
 // checks, even if an admin updates another part of the service.
 //
-// The files stack*.go plan the deploy of a stack: they pin its images, and check each step as if it were a request.
+// The files stack*.go plan the deploy of a stack: they pin its images, and give each step a dry run in the pipeline.
 // Package stackapi stores the plan and carries it out.
 package swarmapi

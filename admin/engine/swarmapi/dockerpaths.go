@@ -13,8 +13,8 @@ import (
 
 	"skep/admin"
 	"skep/admin/engine/httpapi"
+	"skep/admin/engine/pipeline"
 	"skep/admin/engine/remote"
-	"skep/admin/release"
 	"skep/exec/dockerpath"
 	"skep/store"
 	"skep/store/object"
@@ -38,13 +38,17 @@ func (a *API) lacksRoute() admin.Route {
 	})
 }
 
+// dockerPathsStep is [API.checkDockerPaths]. A release has passed it as a plan.
+func (a *API) dockerPathsStep() pipeline.Step {
+	return pipeline.Step{For: pipeline.NewSpec &^ pipeline.Release, Check: func(ctx context.Context, c *pipeline.Change) error {
+		return a.checkDockerPaths(ctx, c.State, c.Old, *c.Spec)
+	}}
+}
+
 // checkDockerPaths refuses a new mount in Docker's data directory that would be an empty folder on every node that
 // can run the service. old may be nil. Mounts in its present or previous spec stay allowed, so that an existing
 // service can always be updated and rolled back.
 func (a *API) checkDockerPaths(ctx context.Context, s *store.Snapshot, old *object.Service, spec swarm.ServiceSpec) error {
-	if ofRelease, _ := release.IsSent(ctx); ofRelease { // this check ran when the release was planned
-		return nil
-	}
 	var accepted []string
 	if old != nil {
 		accepted = append(dockerPaths(&old.Spec), dockerPaths(old.PreviousSpec)...)

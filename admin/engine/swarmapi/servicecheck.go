@@ -2,7 +2,6 @@ package swarmapi
 
 import (
 	"context"
-	"net/http"
 	"slices"
 	"strings"
 	"time"
@@ -11,18 +10,51 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/admin/engine/httpapi"
+	"skep/admin/engine/pipeline"
 	"skep/admin/engine/swarmstate"
 	"skep/store"
 	"skep/store/cron"
 	"skep/store/errkind"
 	"skep/store/fixedip"
-	"skep/store/httproute"
 	"skep/store/httpspec"
 	"skep/store/object"
 )
 
 // pinTimeout limits how long a service waits for a registry to return a digest.
 const pinTimeout = 25 * time.Second
+
+// specStep refuses a spec that can never run.
+func (a *API) specStep() pipeline.Step {
+	return pipeline.Step{For: pipeline.NewSpec, Check: func(ctx context.Context, c *pipeline.Change) error {
+		spec := c.Spec
+		if c.Earlier.Stored != nil {
+			spec = new(c.Earlier.Stored(*spec))
+		}
+		return a.checkService(ctx, c.State, c.ID(), spec)
+	}}
+}
+
+// identityStep refuses to change a service's name or mode.
+func identityStep() pipeline.Step {
+	return pipeline.Step{For: pipeline.NewSpec, Check: func(_ context.Context, c *pipeline.Change) error {
+		switch {
+		case c.Old == nil:
+		case c.Spec.Name != c.Old.Spec.Name:
+			return errkind.Errorf(errdefs.ErrNotImplemented, "renaming services is not supported")
+		case swarmstate.ModeOf(c.Spec.Mode) != swarmstate.ModeOf(c.Old.Spec.Mode):
+			return errkind.Errorf(errdefs.ErrNotImplemented, "service mode change is not allowed")
+		}
+		return nil
+	}}
+}
+
+// referencesStep makes the transaction fail if a network, secret or config of the spec is removed before the commit.
+// An automatic rollback goes ahead without them, because it keeps the old tasks that still run.
+func referencesStep() pipeline.Step {
+	return pipeline.Step{For: pipeline.Any &^ pipeline.AutoRollback, Apply: func(_ context.Context, c *pipeline.Change, tx *store.Tx) error {
+		return refer(c.State, tx, c.ID(), *c.Spec)
+	}}
+}
 
 // checkService refuses a spec that can never run, and resolves its networks. id
 // is the service that the spec is for, empty for a new one.
@@ -73,7 +105,7 @@ func checkComplete(t swarm.TaskSpec) error {
 }
 
 // refer makes a transaction depend on the objects that a service's new spec
-// refers to. It refuses what checkReferences refuses, and routes that another service has taken since.
+// refers to. It refuses what checkReferences refuses.
 func refer(s *store.Snapshot, tx *store.Tx, id string, spec swarm.ServiceSpec) error {
 	if err := checkReferences(s, id, spec); err != nil {
 		return err
@@ -82,10 +114,6 @@ func refer(s *store.Snapshot, tx *store.Tx, id string, spec swarm.ServiceSpec) e
 		if n, ok := s.Networks.Get(t.Target); ok {
 			tx.There(n)
 		}
-	}
-	old, _ := s.Services.Get(id)
-	if err := (httproute.Draft{State: s}).Check(old, spec, time.Now()); err != nil {
-		return err
 	}
 	if swarmstate.NeedsIngress(spec) {
 		for n := range s.Networks.All() {
@@ -213,10 +241,6 @@ func checkPorts(s *store.Snapshot, id string, endpoint *swarm.EndpointSpec) erro
 	}
 	return nil
 }
-
-// pinsForClient reports whether the client expects the server to pin images.
-// Clients since 1.30 resolve the digest and the platforms themselves.
-func pinsForClient(r *http.Request) bool { return httpapi.Minor(r) < 30 }
 
 // needsPin reports whether an update changes the image or forces an update.
 // Pinning the image when a service is only scaled would replace its tasks.

@@ -13,8 +13,9 @@ import (
 	"github.com/opencontainers/go-digest"
 
 	"skep/admin/api"
+	"skep/admin/engine/hostaccess"
 	"skep/admin/engine/httpapi"
-	"skep/admin/release"
+	"skep/admin/engine/pipeline"
 	"skep/exec/imagetag"
 	"skep/store"
 	"skep/store/object"
@@ -78,22 +79,35 @@ func (a *API) pinner(s *store.Snapshot, old *object.Service, spec *swarm.Service
 	return p
 }
 
-// dropsLookup reports whether the request is service update of Docker's client 29, the only
-// one that sends this parameter. It does not look up --image.
-func dropsLookup(r *http.Request) bool { return httpapi.Param(r, "rollback") == "none" }
+// imageStep settles the image of a request. A release has done that for all its services at once, before its plan.
+func (a *API) imageStep() pipeline.Step {
+	return pipeline.Step{For: pipeline.Request | pipeline.Release, Check: func(ctx context.Context, c *pipeline.Change) error {
+		hostaccess.DisownImage(ctx, c.Spec)
+		if c.Is(pipeline.Request) {
+			c.Warnings = append(c.Warnings, a.pinner(c.State, c.Old, c.Spec, c.Auth).settle(ctx, c.Lookup)...)
+		}
+		return nil
+	}}
+}
+
+// imageLookup tells from a request what its client has left to the server.
+func imageLookup(r *http.Request) pipeline.ImageLookup {
+	return pipeline.ImageLookup{
+		// Clients since 1.30 resolve the digest and the platforms themselves.
+		ByServer: httpapi.Minor(r) < 30,
+		// Only service update of Docker's client 29 sends this parameter. It does not look up --image.
+		Dropped: httpapi.Param(r, "rollback") == "none",
+	}
+}
 
 // settle handles the image of a request to create or update a service.
-func (p *pinner) settle(r *http.Request) []string {
-	if ofRelease, _ := release.IsSent(r.Context()); ofRelease {
-		return nil // its plan has done that
-	}
-	warnings := p.choose(r)
-	p.mark(r.Context())
+func (p *pinner) settle(ctx context.Context, lookup pipeline.ImageLookup) []string {
+	warnings := p.choose(ctx, lookup)
+	p.mark(ctx)
 	return warnings
 }
 
-func (p *pinner) choose(r *http.Request) []string {
-	ctx := r.Context()
+func (p *pinner) choose(ctx context.Context, lookup pipeline.ImageLookup) []string {
 	if p.name.tag == "" {
 		return nil
 	}
@@ -103,13 +117,13 @@ func (p *pinner) choose(r *http.Request) []string {
 	switch {
 	case p.name.digest != "":
 		return p.checkPinned(ctx)
-	case pinsForClient(r) && (p.old == nil || needsPin(p.old.Spec, *p.spec)):
+	case lookup.ByServer && (p.old == nil || needsPin(p.old.Spec, *p.spec)):
 		return p.pin(ctx)
 	case p.old == nil:
 		return nil
-	case dropsLookup(r) && splitImage(&p.old.Spec).digest != "":
+	case lookup.Dropped && splitImage(&p.old.Spec).digest != "":
 		return p.pin(ctx)
-	case dropsLookup(r) && len(api.DiffSpecs(p.old.Spec, *p.spec)) == 0:
+	case lookup.Dropped && len(api.DiffSpecs(p.old.Spec, *p.spec)) == 0:
 		return []string{fmt.Sprintf("nothing has changed: image %s is not pinned to a digest, so only --force makes the tasks pull it again", p.name.tag)}
 	case p.running != "":
 		return p.unpin(ctx)

@@ -1,32 +1,24 @@
 package swarmapi
 
 import (
-	"cmp"
 	"context"
 	"net/http"
 	"slices"
-	"time"
 
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/registry"
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/admin"
-	"skep/admin/api"
-	"skep/admin/engine/hostaccess"
 	"skep/admin/engine/httpapi"
+	"skep/admin/engine/pipeline"
 	"skep/admin/engine/stackhistory"
 	"skep/admin/engine/swarmstate"
-	"skep/admin/engine/volumeapi"
-	"skep/admin/release"
 	"skep/store"
 	"skep/store/cron"
 	"skep/store/errkind"
-	"skep/store/homes"
-	"skep/store/httproute"
 	"skep/store/ident"
 	"skep/store/object"
-	"skep/store/startorder"
 )
 
 func (a *API) serviceRoutes() []admin.Route {
@@ -156,82 +148,86 @@ func unusedName(s *store.Snapshot) string {
 	}
 }
 
-func (a *API) createService(w http.ResponseWriter, r *http.Request) error {
+// Change takes a change of a service through the pipeline.
+func (a *API) Change(ctx context.Context, c *pipeline.Change) error {
+	if err := a.Pipeline().Run(ctx, a.State, c); err != nil {
+		return err
+	}
+	if c.Spec == nil {
+		stackhistory.SweepAfterRemoval(ctx, a.State, c)
+	}
+	return nil
+}
+
+// decodeChange returns the change that a request for a new spec asks for, without the service that it is for.
+func (a *API) decodeChange(r *http.Request, cause pipeline.Cause) (*pipeline.Change, error) {
 	spec, auth, err := decodeService(r)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	s, err := a.State.Read(r.Context())
 	if err != nil {
-		return err
+		return nil, err
 	}
-	if spec.Name == "" {
-		spec.Name = unusedName(s)
-	}
-	if err = a.checkService(r.Context(), s, "", &spec); err != nil {
-		return err
-	}
-	if err = CheckLabels(nil, spec); err != nil {
-		return err
-	}
-	if err = a.Guard.AllowService(r.Context(), s, spec); err != nil {
-		return err
-	}
-	if err = a.checkDockerPaths(r.Context(), s, nil, spec); err != nil {
-		return err
-	}
-	if err = a.checkDraft(r.Context(), volumeapi.Draft{State: s}, nil, spec); err != nil {
-		return err
-	}
-	// This may change the image in spec, by pinning its tag to a digest.
-	warnings := a.pinner(s, nil, &spec, auth).settle(r)
-	warnings = append(warnings, a.requestWarnings(r.Context(), s, nil, spec)...)
-	var o *object.Service
-	mark := a.Guard.Marks(r.Context(), s, spec)
-	hostaccess.DisownImage(r.Context(), &spec)
-	err = a.State.Change(r.Context(), func(s *store.Snapshot, tx *store.Tx) error {
-		// Fail if a network, secret or config of the spec is removed before the commit.
-		if conflict := refer(s, tx, "", spec); conflict != nil {
-			return conflict
-		}
-		o = store.CreateService(tx, spec, auth)
-		grantOptions(tx, nil, o)
-		mark(tx)
-		cron.Created(o, time.Now())
-		startorder.Created(o)
-		takeBack(r.Context(), o)
-		store.RestrictService(tx, o, hostaccess.Restricts(r.Context(), spec))
-		if e := spec.EndpointSpec; e == nil || len(e.Ports) == 0 {
-			// Set the mode as the allocator would. That saves it a write if the service
-			// needs no virtual IP either.
-			o.Endpoint.Spec.Mode = swarm.ResolutionModeVIP
-			if e != nil && e.Mode != "" {
-				o.Endpoint.Spec.Mode = e.Mode
-			}
-		}
-		stackhistory.Record(r.Context(), tx, o, false)
-		return volumeapi.WriteService(r.Context(), tx, nil, o)
-	})
+	return &pipeline.Change{Cause: cause, State: s, Spec: &spec, Auth: auth, Lookup: imageLookup(r)}, nil
+}
+
+func (a *API) createService(w http.ResponseWriter, r *http.Request) error {
+	c, err := a.decodeChange(r, pipeline.Request)
 	if err != nil {
 		return err
 	}
-	admin.NameObject(r.Context(), o.ID)
-	return httpapi.WriteJSON(w, http.StatusCreated, swarm.ServiceCreateResponse{ID: o.ID, Warnings: warnings})
+	if c.Spec.Name == "" {
+		c.Spec.Name = unusedName(c.State)
+	}
+	if err = a.Change(r.Context(), c); err != nil {
+		return err
+	}
+	admin.NameObject(r.Context(), c.New.ID)
+	return httpapi.WriteJSON(w, http.StatusCreated, swarm.ServiceCreateResponse{ID: c.New.ID, Warnings: slices.Concat(c.Warnings, c.Advice)})
+}
+
+// tryService refuses a spec as createService would, apart from its name and volumes, and changes nothing.
+func (a *API) tryService(_ http.ResponseWriter, r *http.Request) error {
+	c, err := a.decodeChange(r, pipeline.Probe)
+	if err != nil {
+		return err
+	}
+	return a.Pipeline().DryRun(r.Context(), c)
 }
 
 func (a *API) updateService(w http.ResponseWriter, r *http.Request) error {
-	spec, auth, err := decodeService(r)
+	c, err := a.decodeChange(r, pipeline.Request)
 	if err != nil {
 		return err
 	}
-	version, err := objectVersion(r, "service")
-	if err != nil {
+	if c.Version, err = objectVersion(r, "service"); err != nil {
 		return err
 	}
 	rollback := httpapi.Param(r, "rollback")
 	if rollback != "" && rollback != "previous" && rollback != "none" {
 		return httpapi.Invalid("unrecognized rollback option %s", rollback)
 	}
+	if c.Old, err = swarmstate.FindService(c.State, r.PathValue("id")); err != nil {
+		return err
+	}
+	switch {
+	case rollback == "previous" && c.Old.PreviousSpec == nil:
+		return errkind.Errorf(errdefs.ErrFailedPrecondition, "service %s does not have a previous spec", c.Old.ID)
+	case rollback == "previous":
+		c.Cause, c.Spec, c.Reason = pipeline.Rollback, object.Copy(c.Old.PreviousSpec), "manually requested rollback"
+	case c.Auth == nil && httpapi.Param(r, "registryAuthFrom") == string(swarm.RegistryAuthFromPreviousSpec):
+		c.Auth = c.Old.PreviousAuth
+	case c.Auth == nil:
+		c.Auth = c.Old.Auth
+	}
+	if err = a.Change(r.Context(), c); err != nil {
+		return err
+	}
+	return httpapi.WriteJSON(w, http.StatusOK, swarm.ServiceUpdateResponse{Warnings: slices.Concat(c.Warnings, c.Advice)})
+}
+
+func (a *API) removeService(_ http.ResponseWriter, r *http.Request) error {
 	s, err := a.State.Read(r.Context())
 	if err != nil {
 		return err
@@ -240,165 +236,5 @@ func (a *API) updateService(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	var warnings []string
-	if rollback == "previous" {
-		if old.PreviousSpec != nil {
-			warnings = a.requestWarnings(r.Context(), s, old, *old.PreviousSpec)
-		}
-		err = a.rollBack(r.Context(), s, old, version)
-	} else {
-		warnings, err = a.replaceSpec(r, s, old, version, spec, auth)
-	}
-	if err != nil {
-		return err
-	}
-	return httpapi.WriteJSON(w, http.StatusOK, swarm.ServiceUpdateResponse{Warnings: warnings})
-}
-
-// rollBack swaps a service's spec and its previous spec.
-func (a *API) rollBack(ctx context.Context, seen *store.Snapshot, svc *object.Service, version swarm.Version) error {
-	if svc.PreviousSpec != nil {
-		if _, err := stackhistory.Admit(ctx, seen, object.Copy(svc.PreviousSpec), replacesTasks(seen, svc, *svc.PreviousSpec)); err != nil {
-			return err
-		}
-		if err := a.checkDraft(ctx, volumeapi.Draft{State: seen}, svc, *svc.PreviousSpec); err != nil {
-			return err
-		}
-	}
-	return a.State.Change(ctx, func(s *store.Snapshot, tx *store.Tx) error {
-		old, err := swarmstate.FindService(s, svc.ID)
-		switch {
-		case err != nil:
-			return err
-		case old.PreviousSpec == nil:
-			return errkind.Errorf(errdefs.ErrFailedPrecondition, "service %s does not have a previous spec", old.ID)
-		case !a.versions.current(old, version):
-			return store.ErrSequence
-		}
-		if err := a.Guard.AllowService(ctx, s, EffectiveLabels(*old.PreviousSpec, old.PreviousOptions)); err != nil {
-			return err
-		}
-		if err := refer(s, tx, old.ID, *old.PreviousSpec); err != nil {
-			return err
-		}
-		o := store.RollbackService(tx, old, false, "manually requested rollback", time.Now())
-		if err := httproute.KeepGuarded(tx, old, o); err != nil {
-			return err
-		}
-		cron.Changed(old, o, false, time.Now())
-		hostaccess.MarkMounted(tx, old.Spec, o.Spec)
-		if changesWork(s, old, o.Spec) && hostaccess.Restricts(ctx, o.Spec) {
-			store.RestrictService(tx, o, true)
-		}
-		stackhistory.Record(ctx, tx, o, true)
-		return volumeapi.WriteService(ctx, tx, old, o)
-	})
-}
-
-// replaceSpec updates a service to a new spec.
-func (a *API) replaceSpec(r *http.Request, s *store.Snapshot, old *object.Service, version swarm.Version, spec swarm.ServiceSpec, auth *registry.AuthConfig) (warnings []string, err error) {
-	if err := a.checkService(r.Context(), s, old.ID, &spec); err != nil {
-		return nil, err
-	}
-	if err := cmp.Or(checkChange(old, spec), CheckLabels(old, spec), guardMounts(r.Context(), s, old, spec)); err != nil {
-		return nil, err
-	}
-	if warnings, err = stackhistory.Admit(r.Context(), s, &spec, replacesTasks(s, old, spec)); err != nil {
-		return nil, err
-	}
-	// Only admins may give a service access to the host. The check is skipped if the tasks
-	// run the same as before, so that the operator role can still scale such a service.
-	mark := func(*store.Tx) {}
-	if changesWork(s, old, spec) {
-		if err := a.Guard.AllowService(r.Context(), s, EffectiveLabels(spec, LabelsApply(old, spec))); err != nil {
-			return nil, err
-		}
-		if err := a.checkDockerPaths(r.Context(), s, old, spec); err != nil {
-			return nil, err
-		}
-		mark = a.Guard.Marks(r.Context(), s, spec)
-	}
-	hostaccess.DisownImage(r.Context(), &spec)
-	if !a.versions.current(old, version) {
-		return nil, store.ErrSequence
-	}
-	if err := a.checkDraft(r.Context(), volumeapi.Draft{State: s}, old, spec); err != nil {
-		return nil, err
-	}
-	if auth == nil {
-		if auth = old.Auth; httpapi.Param(r, "registryAuthFrom") == string(swarm.RegistryAuthFromPreviousSpec) {
-			auth = old.PreviousAuth
-		}
-	}
-	warnings = append(warnings, a.pinner(s, old, &spec, auth).settle(r)...)
-	warnings = append(warnings, a.requestWarnings(r.Context(), s, old, spec)...)
-	return warnings, a.State.Change(r.Context(), func(s *store.Snapshot, tx *store.Tx) error {
-		old, err := swarmstate.FindService(s, r.PathValue("id"))
-		if err != nil {
-			return err
-		}
-		if !a.versions.current(old, version) {
-			return store.ErrSequence
-		}
-		if err := refer(s, tx, old.ID, spec); err != nil {
-			return err
-		}
-		o := store.UpdateService(tx, old, spec, auth)
-		if err := httproute.KeepGuarded(tx, old, o); err != nil {
-			return err
-		}
-		grantOptions(tx, old, o)
-		mark(tx)
-		hostaccess.MarkMounted(tx, old.Spec)
-		startorder.Changed(old, o, replacesTasks(s, old, spec))
-		cron.Changed(old, o, isForced(old, spec), time.Now())
-		takeBack(r.Context(), o)
-		if changesWork(s, old, spec) {
-			store.RestrictService(tx, o, hostaccess.Restricts(r.Context(), spec))
-		}
-		stackhistory.Record(r.Context(), tx, o, false)
-		return volumeapi.WriteService(r.Context(), tx, old, o)
-	})
-}
-
-// takeBack completes a service that the rollback of its stack has written.
-func takeBack(ctx context.Context, o *object.Service) {
-	if _, goesBack := release.IsSent(ctx); goesBack {
-		store.TakeBack(o, time.Now())
-	}
-}
-
-// checkChange refuses to change a service's name or mode.
-func checkChange(old *object.Service, spec swarm.ServiceSpec) error {
-	switch {
-	case spec.Name != old.Spec.Name:
-		return errkind.Errorf(errdefs.ErrNotImplemented, "renaming services is not supported")
-	case swarmstate.ModeOf(spec.Mode) != swarmstate.ModeOf(old.Spec.Mode):
-		return errkind.Errorf(errdefs.ErrNotImplemented, "service mode change is not allowed")
-	}
-	return nil
-}
-
-func (a *API) removeService(_ http.ResponseWriter, r *http.Request) error {
-	hasFile := false
-	err := a.State.Change(r.Context(), func(s *store.Snapshot, tx *store.Tx) error {
-		o, err := swarmstate.FindService(s, r.PathValue("id"))
-		if err != nil {
-			return err
-		}
-		_, hasFile = s.Stacks.Get(o.Spec.Labels[api.StackLabel])
-		hasFile = hasFile || s.LastRelease(o.Spec.Labels[api.StackLabel]) != nil
-		tx.Delete(o)
-		hostaccess.MarkMounted(tx, o.Spec)
-		// The service's tasks are the only record of which nodes hold its local volumes. Keep
-		// that in node labels, so that a new service of the same name finds the data.
-		for _, n := range homes.Mark(s, o) {
-			tx.Update(n)
-		}
-		return httproute.KeepGuarded(tx, o, nil)
-	})
-	if err == nil && hasFile {
-		stackhistory.Sweep(r.Context(), a.State)
-	}
-	return err
+	return a.Change(r.Context(), &pipeline.Change{Cause: pipeline.Request, State: s, Old: old})
 }

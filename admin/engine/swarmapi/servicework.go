@@ -14,23 +14,17 @@ import (
 	"skep/store/startorder"
 )
 
-// replacesTasks reports whether a spec needs other tasks than a service has. It does for a new service, whose old is nil.
-func replacesTasks(s *store.Snapshot, old *object.Service, spec swarm.ServiceSpec) bool {
+// changesWork reports whether the tasks of a service run something else with spec. The labels are
+// the only input of templates that an update can change. They do for a new service, whose old is nil.
+func changesWork(s *store.Snapshot, old *object.Service, spec swarm.ServiceSpec) bool {
 	if old == nil {
 		return true
 	}
-	was := swarmstate.NameNetworks(s, old.Spec) // a release has the names of networks, and the store their IDs
-	return !swarmstate.SameWork(was.TaskTemplate, was.EndpointSpec, swarmstate.NameNetworks(s, spec))
-}
-
-// changesWork reports whether the tasks of a service run something else with spec. The labels are
-// the only input of templates that an update can change.
-func changesWork(s *store.Snapshot, old *object.Service, spec swarm.ServiceSpec) bool {
 	withOldPorts := swarm.ServiceSpec{TaskTemplate: spec.TaskTemplate, EndpointSpec: old.Spec.EndpointSpec}
-	if replacesTasks(s, old, withOldPorts) {
+	if swarmstate.ReplacesTasks(s, old, withOldPorts) {
 		return true
 	}
-	if startorder.SetsCommand(old, &spec, replacesTasks(s, old, spec)) {
+	if startorder.SetsCommand(old, &spec, swarmstate.ReplacesTasks(s, old, spec)) {
 		return true
 	}
 	c := spec.TaskTemplate.ContainerSpec

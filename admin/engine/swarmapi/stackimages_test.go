@@ -84,7 +84,7 @@ func TestRule15_ARestartTakesOnlyALaterBuild(t *testing.T) {
 	} {
 		spec := appSpec(pinned("old"))
 		spec.TaskTemplate.ForceUpdate++
-		tt.swarm.api.pinner(tt.swarm.state, tt.swarm.existing("s_app"), &spec, nil).settle(httptest.NewRequest(http.MethodPost, "/", nil))
+		tt.swarm.api.pinner(tt.swarm.state, tt.swarm.existing("s_app"), &spec, nil).settle(t.Context(), imageLookup(httptest.NewRequest(http.MethodPost, "/", nil)))
 		if got := spec.TaskTemplate.ContainerSpec.Image; got != pinned(tt.want) {
 			t.Errorf("%s: got %s, want the version %s", name, got, tt.want)
 		}

@@ -10,6 +10,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/admin/api"
+	"skep/admin/engine/pipeline"
 	"skep/admin/engine/swarmstate"
 	"skep/admin/release"
 	"skep/exec/filetree"
@@ -24,11 +25,19 @@ import (
 // image's VOLUME, and files that travel. docker stack deploy makes a spec without them from the same file, and the
 // service would start empty.
 
-// guardMounts refuses a spec that was made anew by another client, if it lacks a mount that Skep has added.
-func guardMounts(ctx context.Context, s *store.Snapshot, old *object.Service, spec swarm.ServiceSpec) error {
+// stackMountsStep refuses a spec that was made anew by another client, if it lacks a mount that Skep has added.
+func stackMountsStep() pipeline.Step {
+	return pipeline.Step{For: pipeline.Request, Check: func(_ context.Context, c *pipeline.Change) error {
+		if c.Old == nil {
+			return nil
+		}
+		return guardMounts(c.State, c.Old, *c.Spec)
+	}}
+}
+
+func guardMounts(s *store.Snapshot, old *object.Service, spec swarm.ServiceSpec) error {
 	stack := old.Spec.Labels[api.StackLabel]
-	// A release was checked with its plan. Without stored releases, Skep's own client sends the specs, too.
-	if ofRelease, _ := release.IsSent(ctx); ofRelease || s.LastRelease(stack) == nil {
+	if s.LastRelease(stack) == nil { // without stored releases, Skep's own client sends the specs, too
 		return nil
 	}
 	// service update edits the present spec, and so keeps the marks: its user removes a mount on purpose.

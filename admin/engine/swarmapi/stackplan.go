@@ -14,9 +14,9 @@ import (
 	"skep/admin/api"
 	"skep/admin/engine/httpapi"
 	"skep/admin/engine/networkapi"
+	"skep/admin/engine/pipeline"
 	"skep/admin/engine/volumeapi"
 	"skep/admin/release"
-	"skep/admin/rights"
 	"skep/store"
 	"skep/store/custody"
 	"skep/store/errkind"
@@ -122,9 +122,9 @@ func (a *API) Replan(ctx context.Context, earlier CheckedPlan, want release.Want
 	if p.state, err = a.State.Read(ctx); err != nil {
 		return CheckedPlan{}, err
 	}
-	p.objects = a.Guard.SwarmObjects(ctx, p.state)
-	p.draft = volumeapi.Draft{
-		State: p.state, Services: map[string]*object.Service{}, Secrets: map[string][]byte{}, Volumes: map[string]*object.Volume{},
+	p.draft = pipeline.Draft{
+		Services: map[string]*object.Service{}, Secrets: map[string][]byte{}, Volumes: map[string]*object.Volume{},
+		Objects: new(a.Guard.SwarmObjects(ctx, p.state)), Stored: p.storedPart,
 	}
 	if err = p.addObjects(ctx, others); err != nil {
 		return CheckedPlan{}, err
@@ -142,10 +142,8 @@ type stackPlanner struct {
 	name  string
 	// advice has those of the warnings that would be the same at every deploy of the file.
 	advice []string
-	// objects are what the services can name.
-	objects rights.Objects
 	// draft has the services, secrets and volumes of earlier steps.
-	draft volumeapi.Draft
+	draft pipeline.Draft
 	// freed are the ports that earlier steps stop publishing.
 	freed map[publishedPort]bool
 	// created are the objects that earlier steps create, as "KIND NAME".

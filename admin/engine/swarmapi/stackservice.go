@@ -14,9 +14,10 @@ import (
 	"skep/admin/api"
 	"skep/admin/engine/hostaccess"
 	"skep/admin/engine/httpapi"
+	"skep/admin/engine/pipeline"
 	"skep/admin/engine/swarmstate"
+	"skep/admin/engine/volumeapi"
 	"skep/admin/release"
-	"skep/admin/rights"
 	"skep/store"
 	"skep/store/errkind"
 	"skep/store/homes"
@@ -45,7 +46,7 @@ func (p *stackPlanner) addServices(ctx context.Context, want release.Wanted) (pl
 			return planned, fmt.Errorf("service %s: %w", shown.Name, err)
 		}
 	}
-	p.Warnings = append(p.Warnings, p.draft.FailoverWarnings()...)
+	p.Warnings = append(p.Warnings, volumeapi.DraftOf(p.state, p.draft).FailoverWarnings()...)
 	if err := (httproute.Draft{State: p.state, Services: p.draft.Services, Secrets: p.draft.Secrets}).CheckSecrets(time.Now()); err != nil {
 		return planned, httpapi.Invalid("%v", err)
 	}
@@ -87,8 +88,7 @@ func (p *stackPlanner) addService(ctx context.Context, step *object.ReleaseStep,
 	if step.Action == object.StepRemove {
 		p.Steps = append(p.Steps, shown)
 		p.free(old.Endpoint.Ports, nil)
-		p.draft.Services[step.Name] = nil
-		return nil
+		return p.try(ctx, step.Name, old, nil)
 	}
 	spec := object.Copy(*step.Spec)
 	if step.Action == object.StepKeep {
@@ -102,29 +102,25 @@ func (p *stackPlanner) addService(ctx context.Context, step *object.ReleaseStep,
 	}
 	shown.Body = spec // the dashboard of an earlier version sends it
 	p.Steps = append(p.Steps, shown)
-	warnings, advice := p.api.changeWarnings(ctx, p.state, serviceChange{old: old, spec: spec, byRelease: true})
-	p.Warnings = append(p.Warnings, warnings...)
-	p.advise(advice...)
-	if err := cmp.Or(p.allow(ctx, old, step, spec), p.check(ctx, old, spec)); err != nil {
-		return err
+	if changesWork(p.state, old, spec) {
+		step.Restricted = hostaccess.Restricts(ctx, spec)
 	}
-	return p.api.checkDockerPaths(ctx, p.state, old, spec)
+	return p.try(ctx, step.Name, old, &spec)
 }
 
-// allow refuses the changes that a service, or the caller, may not make. old may be nil.
-func (p *stackPlanner) allow(ctx context.Context, old *object.Service, step *object.ReleaseStep, spec swarm.ServiceSpec) error {
-	if old == nil {
-		step.Restricted = hostaccess.Restricts(ctx, spec)
-		return cmp.Or(CheckLabels(nil, spec), hostaccess.Allow(ctx, rights.Service, spec, p.objects))
-	}
-	if err := cmp.Or(checkChange(old, spec), CheckLabels(old, spec)); err != nil {
+// try makes the dry run of a step, and adds the step to the draft. old is nil for a new service, and spec for a removal.
+func (p *stackPlanner) try(ctx context.Context, name string, old *object.Service, spec *swarm.ServiceSpec) error {
+	c := pipeline.Change{Cause: pipeline.Plan, State: p.state, Old: old, Spec: spec, Earlier: p.draft}
+	if err := p.api.Pipeline().DryRun(ctx, &c); err != nil {
 		return err
 	}
-	if !changesWork(p.state, old, spec) {
-		return nil
+	p.Warnings = append(p.Warnings, c.Warnings...)
+	p.advise(c.Advice...)
+	p.draft.Services[name] = nil
+	if spec != nil {
+		p.draft.Services[name] = pipeline.Drafted(old, *spec)
 	}
-	step.Restricted = hostaccess.Restricts(ctx, spec)
-	return hostaccess.Allow(ctx, rights.Service, EffectiveLabels(spec, LabelsApply(old, spec)), p.objects)
+	return nil
 }
 
 // resolvePayloads adds the IDs of the secrets and configs that exist and keep their data.
@@ -153,8 +149,8 @@ func (p *stackPlanner) resolvePayloads(c *swarm.ContainerSpec) error {
 
 func (p *stackPlanner) creates(kind, name string) bool { return p.created[kind+" "+name] }
 
-// check checks a spec without the parts that depend on earlier steps. old may be nil.
-func (p *stackPlanner) check(ctx context.Context, old *object.Service, spec swarm.ServiceSpec) error {
+// storedPart returns a spec without the parts that depend on earlier steps.
+func (p *stackPlanner) storedPart(spec swarm.ServiceSpec) swarm.ServiceSpec {
 	spec = object.Copy(spec)
 	t, c := &spec.TaskTemplate, spec.TaskTemplate.ContainerSpec
 	t.Networks = slices.DeleteFunc(t.Networks, func(n swarm.NetworkAttachmentConfig) bool { return p.creates("network", n.Target) })
@@ -169,11 +165,7 @@ func (p *stackPlanner) check(ctx context.Context, old *object.Service, spec swar
 	if e := spec.EndpointSpec; e != nil {
 		e.Ports = slices.DeleteFunc(e.Ports, func(port swarm.PortConfig) bool { return p.freed[publishedOf(port)] })
 	}
-	if err := p.api.checkService(ctx, p.state, cmp.Or(old, &object.Service{}).ID, &spec); err != nil {
-		return err
-	}
-	p.draft.Services[spec.Name] = drafted(old, spec)
-	return p.api.checkDraft(ctx, p.draft, old, spec)
+	return spec
 }
 
 type publishedPort struct {

@@ -42,7 +42,7 @@ func TestUnconfirmedImage_IsAProblemUntilTheRegistryAnswers(t *testing.T) {
 		s := swarm.Service{ServiceStatus: &swarm.ServiceStatus{RunningTasks: 1}}
 		s.Spec.Labels = map[string]string{}
 		s.Spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{Image: "app:1@" + digest.FromString(tt.sent).String()}
-		a.pinner(store.New().Snapshot(), old, &s.Spec, nil).settle(httptest.NewRequest(http.MethodPost, "/", nil))
+		a.pinner(store.New().Snapshot(), old, &s.Spec, nil).settle(t.Context(), imageLookup(httptest.NewRequest(http.MethodPost, "/", nil)))
 		all := problems.Find(problems.Facts{Services: []swarm.Service{s}})
 		if got := slices.ContainsFunc(all, func(p problems.Problem) bool {
 			return strings.Contains(p.Hint, "--image app:1 ") && slices.Contains(p.Details, "no answer")

@@ -8,6 +8,7 @@ import (
 
 	"skep/admin/api"
 	"skep/admin/engine/httpapi"
+	"skep/admin/engine/pipeline"
 	"skep/store"
 	"skep/store/object"
 )
@@ -26,7 +27,7 @@ func (a *API) Undeployed(ctx context.Context, s *store.Snapshot, spec swarm.Serv
 	if err := cmp.Or(a.checkService(ctx, s, "", &spec), CheckLabels(nil, spec)); err != nil {
 		return nil, nil, err
 	}
-	svc := drafted(nil, spec)
+	svc := pipeline.Drafted(nil, spec)
 	svc.Auth = logins.For(c.Image)
 	svc.Options, svc.Devices = LabelsApply(nil, spec), devicesApply(nil, spec)
 	return svc, a.pinner(s, nil, &svc.Spec, svc.Auth).pin(ctx), nil

@@ -13,8 +13,9 @@ import (
 
 	"skep/admin/api"
 	"skep/admin/engine/hostapi"
+	"skep/admin/engine/pipeline"
+	"skep/admin/engine/swarmstate"
 	"skep/admin/engine/volumeapi"
-	"skep/admin/release"
 	"skep/store"
 	"skep/store/homes"
 	"skep/store/object"
@@ -23,27 +24,26 @@ import (
 // Docker accepts some requests whose result surprises most users. Refusing them would break scripts, so the reply has a
 // warning. "docker stack deploy" drops the warnings of a new service, so an update repeats those about the spec.
 
-// serviceChange gives a service a spec, by a request or by a step of a release.
-type serviceChange struct {
-	// old is nil for a new service.
-	old  *object.Service
-	spec swarm.ServiceSpec
-	// byRelease is set for a step. Its plan also warns of what several services do together.
-	byRelease bool
+// warningsStep reports what may surprise the caller. Nobody reads the warnings of a release: its plan had them.
+func (a *API) warningsStep() pipeline.Step {
+	return pipeline.Step{For: pipeline.Request | pipeline.Rollback | pipeline.Plan, Report: func(ctx context.Context, c *pipeline.Change) {
+		warnings, advice := a.changeWarnings(ctx, c)
+		c.Warnings, c.Advice = append(c.Warnings, warnings...), append(c.Advice, advice...)
+	}}
 }
 
-// changeWarnings is the list of warnings for requests and releases alike. advice has those that would be the same at
-// every deploy of the spec.
-func (a *API) changeWarnings(ctx context.Context, s *store.Snapshot, c serviceChange) (warnings, advice []string) {
-	old, spec := c.old, c.spec
+// changeWarnings is the list of warnings for requests and plans alike. A plan also warns of what several services do
+// together, so its steps leave that out.
+func (a *API) changeWarnings(ctx context.Context, c *pipeline.Change) (warnings, advice []string) {
+	s, old, spec, byRelease := c.State, c.Old, *c.Spec, c.Is(pipeline.Plan)
 	warned := old // the version whose risks the user has seen
-	if stack := spec.Labels[api.StackLabel]; !c.byRelease && stack != "" && s.LastRelease(stack) == nil {
+	if stack := spec.Labels[api.StackLabel]; !byRelease && stack != "" && s.LastRelease(stack) == nil {
 		warned = nil // only Docker's client has deployed it
 	}
 	running := a.inspectOnce(ctx, s, old)
 	warnings = dueWarnings(s, warned, spec, homes.ReplacementWarnings)
 	advice = a.serviceWarnings(spec)
-	if c.byRelease {
+	if byRelease {
 		endedProtection, ofVolumes := a.Volumes.Warnings(s, old, spec)
 		warnings = slices.Concat(endedProtection, a.openedWarnings(s, old, spec, privateInFile), warnings)
 		advice = append(advice, ofVolumes...)
@@ -60,19 +60,10 @@ func (a *API) changeWarnings(ctx context.Context, s *store.Snapshot, c serviceCh
 		return warnings, append(advice, newAnonymousWarnings(spec)...)
 	}
 	warnings = slices.Concat(warnings, dormantWarnings(old, spec), scheduleWarnings(old, spec), passwordWarnings(old, spec), anonymousWarnings(s, old, spec, running))
-	if !c.byRelease { // a release runs only the jobs that are due, in their order, and waits for the outcome
+	if !byRelease { // a release runs only the jobs that are due, in their order, and waits for the outcome
 		warnings = slices.Concat(warnings, rerunWarnings(old, spec), migrationWarnings(s, old, spec), healthWarnings(s, old, spec, running))
 	}
 	return warnings, advice
-}
-
-// requestWarnings returns the warnings for a request that gives a service spec. old is nil for a new service.
-func (a *API) requestWarnings(ctx context.Context, s *store.Snapshot, old *object.Service, spec swarm.ServiceSpec) []string {
-	if byRelease, _ := release.IsSent(ctx); byRelease {
-		return nil // its plan had the warnings, and nobody reads this reply
-	}
-	warnings, advice := a.changeWarnings(ctx, s, serviceChange{old: old, spec: spec})
-	return append(warnings, advice...)
 }
 
 // dueWarnings returns all risks of a spec if it replaces tasks, and otherwise only those that it adds. old may be nil.
@@ -80,7 +71,7 @@ func dueWarnings(s *store.Snapshot, old *object.Service, spec swarm.ServiceSpec,
 	switch {
 	case object.ScaledToZero(&spec):
 		return nil
-	case replacesTasks(s, old, spec), object.ScaledToZero(&old.Spec):
+	case swarmstate.ReplacesTasks(s, old, spec), object.ScaledToZero(&old.Spec):
 		return risks(s, spec)
 	}
 	known := risks(s, old.Spec)

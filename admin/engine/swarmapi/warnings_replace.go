@@ -12,6 +12,7 @@ import (
 	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/swarm"
 
+	"skep/admin/engine/swarmstate"
 	"skep/store"
 	"skep/store/homes"
 	"skep/store/labelspec"
@@ -26,7 +27,7 @@ const inspectTimeout = 500 * time.Millisecond
 
 // endsTasks reports whether a spec replaces, moves or stops the tasks of a service.
 func endsTasks(s *store.Snapshot, old *object.Service, spec swarm.ServiceSpec) bool {
-	return replacesTasks(s, old, spec) || homes.Evicts(s, spec) || object.ScaledToZero(&spec)
+	return swarmstate.ReplacesTasks(s, old, spec) || homes.Evicts(s, spec) || object.ScaledToZero(&spec)
 }
 
 // An inspection describes one of the containers of a service. The result is empty if none runs.

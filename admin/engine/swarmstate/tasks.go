@@ -148,3 +148,12 @@ func TaskWithFullName(s *store.Snapshot, name string) *object.Task {
 	}
 	return nil
 }
+
+// ReplacesTasks reports whether a spec needs other tasks than a service has. It does for a new service, whose old is nil.
+func ReplacesTasks(s *store.Snapshot, old *object.Service, spec swarm.ServiceSpec) bool {
+	if old == nil {
+		return true
+	}
+	was := NameNetworks(s, old.Spec) // a release has the names of networks, and the store their IDs
+	return !SameWork(was.TaskTemplate, was.EndpointSpec, NameNetworks(s, spec))
+}

@@ -10,9 +10,9 @@ import (
 
 	"skep/admin/engine/hostaccess"
 	"skep/admin/engine/hostapi"
+	"skep/admin/engine/pipeline"
 	"skep/admin/engine/remote"
 	"skep/admin/engine/swarmstate"
-	"skep/admin/release"
 	"skep/store"
 	"skep/store/labelspec"
 	"skep/store/object"
@@ -30,7 +30,7 @@ type Draft struct {
 	// Secrets has the data of secrets that do not exist yet, by name.
 	Secrets map[string][]byte
 	// Volumes has the records of volumes by their names, as the earlier steps would leave them. For example, the second
-	// writer of a volume makes it shared. Unless it is nil, [API.CheckService] adds those of the service that it admits.
+	// writer of a volume makes it shared. Unless it is nil, the check of a service adds those of the service that it admits.
 	Volumes map[string]*object.Volume
 }
 
@@ -44,9 +44,19 @@ type Editor struct {
 	Backups ListBackups
 }
 
-// CheckService refuses a service because of its volumes, and does not change the swarm. It asks nodes and
-// backup targets, so it comes before the transaction. old is the service before, or nil.
-func (ed *Editor) CheckService(ctx context.Context, d Draft, old, svc *object.Service) error {
+// DraftOf returns the draft for a state with the earlier steps of a plan.
+func DraftOf(s *store.Snapshot, earlier pipeline.Draft) Draft {
+	return Draft{State: s, Services: earlier.Services, Secrets: earlier.Secrets, Volumes: earlier.Volumes}
+}
+
+// Step keeps the records of swarm volumes in line with the mounts of services.
+func (ed *Editor) Step() pipeline.Step {
+	return pipeline.Step{For: pipeline.Any &^ pipeline.Probe, Check: ed.checkService, Apply: writeService}
+}
+
+// checkService refuses a service because of its volumes. It asks nodes and backup targets.
+func (ed *Editor) checkService(ctx context.Context, c *pipeline.Change) error {
+	d, old, svc := DraftOf(c.State, c.Earlier), c.Old, pipeline.Drafted(c.Old, *c.Spec)
 	edits, err := d.declare(ctx, old, svc)
 	if err != nil {
 		return err
@@ -55,7 +65,7 @@ func (ed *Editor) CheckService(ctx context.Context, d Draft, old, svc *object.Se
 		return err
 	}
 	// A release was checked when it was planned, and its rollback must not be refused.
-	if ofRelease, _ := release.IsSent(ctx); !ofRelease {
+	if !c.Is(pipeline.Release) {
 		for _, e := range edits {
 			if err = ed.checkFailover(ctx, d.State, e.New, svc); err != nil {
 				return err
@@ -70,11 +80,17 @@ func (ed *Editor) CheckService(ctx context.Context, d Draft, old, svc *object.Se
 	return nil
 }
 
-// WriteService adds the records of a service's volumes to the transaction that writes it.
-func WriteService(ctx context.Context, tx *store.Tx, old, svc *object.Service) error {
-	edits, err := Draft{State: tx.Base()}.declare(ctx, old, svc)
+// writeService adds the records of a service's volumes to the transaction that writes it.
+func writeService(ctx context.Context, c *pipeline.Change, tx *store.Tx) error {
+	edits, err := Draft{State: c.State}.declare(ctx, c.Old, c.New)
 	if err != nil {
 		return err
+	}
+	for _, e := range edits {
+		// Nobody has asked for an empty volume, and the nodes were not asked whether they have one of that name.
+		if e.Old == nil && c.Is(pipeline.AutoRollback) {
+			return conflict("volume %s has been removed", e.New.Name)
+		}
 	}
 	return write(tx, edits)
 }

@@ -9,7 +9,7 @@ import (
 
 // Plan decides on all slots of a service.
 func Plan(snap *store.Snapshot, id string, now time.Time) (loop.Changes, time.Time) {
-	r := decide(snap, id, nil, newIdleSlots(nil), now)
+	r := decide(snap, id, nil, newIdleSlots(nil), now, revertSpec)
 	return r.changes, r.next
 }
 

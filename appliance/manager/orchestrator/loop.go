@@ -57,14 +57,20 @@ import (
 	"skep/store"
 )
 
-// Run orchestrates all services until ctx ends or the store fails.
-func Run(ctx context.Context, s store.Proposer) error {
-	return loop.Follow(ctx, s, New())
+// Run orchestrates all services until ctx ends or the store fails. If rollBack is nil, it is as for [New].
+func Run(ctx context.Context, s store.Proposer, rollBack RollBack) error {
+	revert := revertSpec
+	if rollBack != nil {
+		revert = rollBack.orPause(ctx)
+	}
+	return loop.Follow(ctx, s, newPlan(revert))
 }
 
-// New returns the orchestrator's plan for one term of leadership.
-func New() loop.Plan {
-	o := &orchestrator{agenda: loop.Agenda{}, idle: map[string]*idleSlots{}, dependents: dependents{}}
+// New returns the orchestrator's plan for a simulation. Its rollbacks change only the service.
+func New() loop.Plan { return newPlan(revertSpec) }
+
+func newPlan(revert reverter) loop.Plan {
+	o := &orchestrator{agenda: loop.Agenda{}, idle: map[string]*idleSlots{}, dependents: dependents{}, revert: revert}
 	return loop.Each(o.follow, o.plan)
 }
 
@@ -74,6 +80,7 @@ type orchestrator struct {
 	idle   map[string]*idleSlots // by service ID
 
 	dependents dependents
+	revert     reverter
 }
 
 // follow takes in changes and returns the services to decide on.
@@ -92,7 +99,7 @@ func (o *orchestrator) plan(snap *store.Snapshot, id string, now time.Time) (loo
 	r := o.decideOnChanged(snap, id, now)
 	if r == nil {
 		svc, _ := snap.Services.Get(id)
-		r = decide(snap, id, nil, newIdleSlots(svc), now)
+		r = decide(snap, id, nil, newIdleSlots(svc), now, o.revert)
 	}
 	// After a decision on the service as a whole, the next round reads all slots again.
 	gone := r.idle.svc == nil && !r.hasTasks()
@@ -116,7 +123,7 @@ func (o *orchestrator) decideOnChanged(snap *store.Snapshot, id string, now time
 		return nil
 	}
 	idle.wake(awake, now)
-	r := decide(snap, id, awake, idle, now)
+	r := decide(snap, id, awake, idle, now, o.revert)
 	if r.needsAllSlots {
 		return nil
 	}

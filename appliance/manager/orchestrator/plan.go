@@ -20,8 +20,9 @@ import (
 // [round.collect] turns these into writes at the end. Such a copy is an [attempt]. A task is held
 // while its desired state is "ready": see [round.release].
 type round struct {
-	snap *store.Snapshot
-	now  time.Time
+	snap   *store.Snapshot
+	now    time.Time
+	revert reverter
 
 	// svc is the service, and constraints are its parsed placement constraints. Both are nil if
 	// the service is being deleted.
@@ -67,8 +68,8 @@ type round struct {
 
 // decide runs a round on the awake slots of a service, or on all slots if awake is nil. idle must
 // summarise the others.
-func decide(snap *store.Snapshot, id string, awake loop.Slots, idle *idleSlots, now time.Time) *round {
-	r := &round{snap: snap, now: now, awake: awake, idle: idle}
+func decide(snap *store.Snapshot, id string, awake loop.Slots, idle *idleSlots, now time.Time, revert reverter) *round {
+	r := &round{snap: snap, now: now, awake: awake, idle: idle, revert: revert}
 	svc, exists := snap.Services.Get(id)
 	r.gather(awake.Tasks(snap, id))
 	r.displace(svc)

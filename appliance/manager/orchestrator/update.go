@@ -55,7 +55,7 @@ func (r *round) update() {
 func (r *round) rollBack(reason string) {
 	r.needsAllSlots = true
 	r.slots = nil
-	r.changes.Also = append(r.changes.Also, func(tx *store.Tx) { store.RollbackService(tx, r.svc, true, reason, r.now) })
+	r.changes.Also = append(r.changes.Also, func(tx *store.Tx) { r.revert(tx, r.svc, reason, r.now) })
 }
 
 // describe returns what the updater needs to know about a slot.

@@ -94,6 +94,7 @@ func (p *process) enter(is member) {
 	if is.state != nil {
 		d.manager = manager.New(manager.Config{
 			Store: is.state, NodeID: is.node, Logger: p.logger, Volumes: volumerpc.NewClient(p.connect), Releases: p.api.CarryOutReleases,
+			RollBack: p.api.RollBackFailedUpdate,
 		})
 		run("manager", d.manager.Run)
 	}

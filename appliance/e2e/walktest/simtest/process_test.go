@@ -89,6 +89,7 @@ func (m *machine) boot() {
 		Containers: noContainers{}, Images: noImages{}, Networks: noNetworks{}, TaskLogs: noLogs{}, Host: hostFacts{m.name},
 		Events: eventlog.NewJournal(), Version: "simulated", Logger: p.logger,
 		ReadCompose: mounts.ReadObjects,
+		Audit:       func(admin.Record) error { return nil }, // the simulated API has no audit log either
 		Self:        http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { p.clients().ServeHTTP(w, r) }),
 	}
 	if m.w.images != nil {
