@@ -96,10 +96,10 @@ func (n *Node) TakesTasks() bool {
 	return n.IsReady() && n.member.Spec.Availability == swarm.NodeAvailabilityActive
 }
 
-// Suits reports whether the constraints of a service let it run on the node.
+// Suits reports whether a service of the file can run on the node. Its image has not been looked up yet, so its only
+// known platform is that of the key platform, which is among its constraints.
 func (n *Node) Suits(s *types.ServiceConfig) bool {
-	constraints, err := object.ParseConstraints(s.Deploy.Placement.Constraints)
-	return err == nil && object.Match(constraints, &n.member)
+	return object.NewPlacement(&swarm.Placement{Constraints: s.Deploy.Placement.Constraints}).Allows(&n.member)
 }
 
 // Architecture returns that of the node's processor.

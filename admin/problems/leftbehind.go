@@ -96,17 +96,8 @@ func pin(f Facts, svc *swarm.Service, n swarm.Node) string {
 }
 
 // excluding returns the constraints of a service that a node does not meet.
-func excluding(svc *swarm.Service, n swarm.Node) (texts []string) {
-	p := svc.Spec.TaskTemplate.Placement
-	if p == nil {
-		return nil
-	}
-	for _, text := range p.Constraints {
-		if c, err := object.ParseConstraints([]string{text}); err == nil && !object.Match(c, &object.Node{Node: n}) {
-			texts = append(texts, text)
-		}
-	}
-	return texts
+func excluding(svc *swarm.Service, n swarm.Node) []string {
+	return object.NewPlacement(svc.Spec.TaskTemplate.Placement).Unmet(&object.Node{Node: n})
 }
 
 // nodeArgument returns how a command names a node: by its host name if that is unique and

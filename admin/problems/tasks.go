@@ -124,10 +124,10 @@ func unmet(s swarm.Service, nodes []swarm.Node) (details []string) {
 		return nil
 	}
 	satisfied := func(texts []string) bool {
-		constraints, err := object.ParseConstraints(texts)
-		return err == nil && slices.ContainsFunc(nodes, func(n swarm.Node) bool {
+		placement := object.NewPlacement(&swarm.Placement{Constraints: texts})
+		return slices.ContainsFunc(nodes, func(n swarm.Node) bool {
 			return n.Status.State == swarm.NodeStateReady && n.Spec.Availability == swarm.NodeAvailabilityActive &&
-				object.Match(constraints, &object.Node{Node: n})
+				placement.Allows(&object.Node{Node: n})
 		})
 	}
 	for _, c := range p.Constraints {

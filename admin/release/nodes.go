@@ -46,20 +46,17 @@ func (s State) whyUnschedulable(step *object.ReleaseStep) string {
 // countEligibleNodes counts the nodes that could run a task of a spec if they had no other tasks.
 func (s State) countEligibleNodes(spec *swarm.ServiceSpec) (count uint64) {
 	t := normalized(*spec).TaskTemplate
-	constraints, _ := object.ParseConstraints(t.Placement.Constraints) // invalid constraints are refused elsewhere
+	placement := object.NewPlacement(t.Placement)
 	for _, n := range s.Nodes {
 		takesTasks := n.Status.State == swarm.NodeStateReady && n.Spec.Availability == swarm.NodeAvailabilityActive
-		hasPlatform := len(t.Placement.Platforms) == 0 ||
-			slices.ContainsFunc(t.Placement.Platforms, func(p swarm.Platform) bool { return object.PlatformMatches(p, n.Description.Platform) })
 		reserved, capacity := t.Resources.Reservations, n.Description.Resources
 		isLargeEnough := reserved == nil || reserved.NanoCPUs <= capacity.NanoCPUs && reserved.MemoryBytes <= capacity.MemoryBytes
 		lacksPath := slices.ContainsFunc(object.MountsOf(&t), func(m mount.Mount) bool {
 			listed := object.NodesOfBind(s.Mounts, m)
 			return len(listed) > 0 && !slices.Contains(listed, n.ID)
 		})
-		canRunIt := hasPlatform && isLargeEnough && !lacksPath
-		isCandidate := takesTasks && canRunIt
-		if isCandidate && object.Match(constraints, &object.Node{Node: n}) {
+		canRunIt := isLargeEnough && !lacksPath && placement.Allows(&object.Node{Node: n})
+		if takesTasks && canRunIt {
 			count++
 		}
 	}

@@ -11,6 +11,7 @@ import (
 
 // Constraint is a placement constraint of a service, as in "node.labels.zone==a".
 type Constraint struct {
+	text       string
 	key, value string
 	not        bool
 }
@@ -19,7 +20,7 @@ type Constraint struct {
 func ParseConstraints(exprs []string) ([]Constraint, error) {
 	cs := make([]Constraint, 0, len(exprs))
 	for _, e := range exprs {
-		c := Constraint{}
+		c := Constraint{text: e}
 		op := "=="
 		if i, j := strings.Index(e, "=="), strings.Index(e, "!="); j >= 0 && (i < 0 || j < i) {
 			op, c.not = "!=", true
@@ -65,7 +66,7 @@ func validValue(s string) bool {
 }
 
 // Match reports whether a node satisfies all of the constraints. An unknown
-// key never matches.
+// key never matches. For the tasks of a service, use [Placement].
 func Match(cs []Constraint, n *Node) bool {
 	for i := range cs {
 		if !cs[i].match(n) {

@@ -44,14 +44,8 @@ func noTaker(s *store.Snapshot, usage *Usage, v *object.Volume) error {
 func unmetConstraints(usage *Usage, v *object.Volume, n *object.Node) []string {
 	unmet := map[string]bool{}
 	for _, user := range usage.Users(v) {
-		placement := user.Service.Spec.TaskTemplate.Placement
-		if placement == nil {
-			continue
-		}
-		for _, text := range placement.Constraints {
-			if parsed, err := object.ParseConstraints([]string{text}); err == nil && !object.Match(parsed, n) {
-				unmet[text] = true
-			}
+		for _, text := range usage.placements[user.Service.ID].Unmet(n) {
+			unmet[text] = true
 		}
 	}
 	return slices.Sorted(maps.Keys(unmet))

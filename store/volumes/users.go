@@ -24,11 +24,13 @@ type Usage struct {
 	// users and companions are by a volume's ID. Companions are mounted by the same task.
 	users      map[string][]User
 	companions map[string][]string
+	// placements has those of the users, by a service's ID.
+	placements map[string]object.Placement
 }
 
 // NewUsage reads the services of a snapshot.
 func NewUsage(s *store.Snapshot) *Usage {
-	u := &Usage{snap: s, users: map[string][]User{}, companions: map[string][]string{}}
+	u := &Usage{snap: s, users: map[string][]User{}, companions: map[string][]string{}, placements: map[string]object.Placement{}}
 	if s.Volumes.Len() == 0 {
 		return u
 	}
@@ -49,6 +51,9 @@ func (u *Usage) add(svc *object.Service, slot int) {
 		if use.Volume == nil {
 			continue
 		}
+		if _, ok := u.placements[svc.ID]; !ok {
+			u.placements[svc.ID] = placementIn(u.snap, svc)
+		}
 		id := use.Volume.ID
 		user := User{Service: svc, ReadOnly: use.Mount.ReadOnly}
 		if BySlot(use.Mount) {
@@ -65,6 +70,16 @@ func (u *Usage) add(svc *object.Service, slot int) {
 			u.companions[first] = append(u.companions[first], id)
 		}
 	}
+}
+
+// placementIn returns the placement of a service. In a rehearsal it has no constraints: the one node tries the backups
+// of all nodes, also of tasks that it cannot run.
+func placementIn(s *store.Snapshot, svc *object.Service) object.Placement {
+	p := svc.Spec.TaskTemplate.Placement
+	if p != nil && s.Rehearsal() {
+		p = &swarm.Placement{Platforms: p.Platforms}
+	}
+	return object.NewPlacement(p)
 }
 
 // BySlot reports whether a mount names another volume in each slot.
@@ -125,19 +140,12 @@ func (u *Usage) Unfit(v *object.Volume, n *object.Node) string {
 		return "one of its disks has failed: " + why
 	}
 	for _, user := range u.Users(v) {
-		p := user.Service.Spec.TaskTemplate.Placement
-		if p == nil {
-			continue
-		}
-		// The one node of a rehearsal tries the backups of all nodes, also of tasks that it cannot run.
-		cs, err := object.ParseConstraints(p.Constraints)
-		satisfies := err == nil && (object.Match(cs, n) || u.snap.Rehearsal())
-		if !satisfies {
+		switch u.placements[user.Service.ID].Check(n) {
+		case object.InvalidConstraint, object.UnmetConstraint:
 			return "it does not satisfy the constraints of service " + user.Service.Spec.Name
-		}
-		runs := func(want swarm.Platform) bool { return object.PlatformMatches(want, n.Description.Platform) }
-		if len(p.Platforms) > 0 && !slices.ContainsFunc(p.Platforms, runs) {
+		case object.WrongPlatform:
 			return "it cannot run the image of service " + user.Service.Spec.Name
+		case object.NoMisfit:
 		}
 	}
 	return ""

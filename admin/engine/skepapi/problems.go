@@ -121,28 +121,19 @@ func factsOf(s *store.Snapshot, id string) *serviceFacts {
 // allUpToDate reports whether the update of a service has no task left to replace.
 func allUpToDate(s *store.Snapshot, o *object.Service) bool {
 	known := map[string]bool{}
+	placement := object.NewPlacement(o.Spec.TaskTemplate.Placement)
 	for t := range s.Tasks.By(store.ByService, o.ID) {
 		if object.Ended(t.DesiredState) {
 			continue
 		}
 		// UpToDate ignores the placement, but an update also replaces the tasks on nodes that the new one excludes.
-		misplaced := t.SpecVersion != o.SpecVersion && !allowsNode(s, o.Spec.TaskTemplate.Placement, t.NodeID)
+		n, hasNode := s.Nodes.Get(t.NodeID)
+		misplaced := t.SpecVersion != o.SpecVersion && (!hasNode || !placement.Allows(n))
 		if misplaced || !swarmstate.UpToDate(s, t, known) {
 			return false
 		}
 	}
 	return true
-}
-
-// allowsNode reports whether a node has the constraints and one of the platforms of a placement, which may be nil.
-func allowsNode(s *store.Snapshot, p *swarm.Placement, node string) bool {
-	n, ok := s.Nodes.Get(node)
-	if p == nil || !ok {
-		return ok
-	}
-	constraints, _ := object.ParseConstraints(p.Constraints) // the API has validated them
-	hasPlatform := slices.ContainsFunc(p.Platforms, func(want swarm.Platform) bool { return object.PlatformMatches(want, n.Description.Platform) })
-	return object.Match(constraints, n) && (hasPlatform || len(p.Platforms) == 0)
 }
 
 func (s *serviceFacts) addTo(f *problems.Facts) {

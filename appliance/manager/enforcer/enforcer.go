@@ -140,7 +140,7 @@ func unfit(snap *store.Snapshot, n *object.Node) []*object.Task {
 		return cmp.Or(a.CreatedAt.Compare(b.CreatedAt), cmp.Compare(a.ID, b.ID))
 	})
 	free := scheduler.Have(&n.Description.Resources)
-	constraints := map[string][]object.Constraint{}
+	excluded := map[string]bool{} // by service
 	var out []*object.Task
 	for _, t := range tasks {
 		var reserved scheduler.Resources
@@ -148,17 +148,13 @@ func unfit(snap *store.Snapshot, n *object.Node) []*object.Task {
 			// A container keeps its devices while their CDI file is broken or being written anew.
 			reserved = new(scheduler.Reserved(&rev.Spec)).WithoutDevices()
 		}
-		cs, ok := constraints[t.ServiceID]
-		if !ok {
-			if svc, found := snap.Services.Get(t.ServiceID); found &&
-				!object.IsGlobal(svc.Spec.Mode) && svc.Spec.TaskTemplate.Placement != nil { // the orchestrator handles global services
-				if parsed, err := object.ParseConstraints(svc.Spec.TaskTemplate.Placement.Constraints); err == nil {
-					cs = parsed
-				}
-			}
-			constraints[t.ServiceID] = cs
+		if _, known := excluded[t.ServiceID]; !known {
+			// The orchestrator handles global services. The platforms are those of the newest image, which the task may not have.
+			svc, found := snap.Services.Get(t.ServiceID)
+			excluded[t.ServiceID] = found && !object.IsGlobal(svc.Spec.Mode) &&
+				object.NewPlacement(svc.Spec.TaskTemplate.Placement).Check(n) == object.UnmetConstraint
 		}
-		if !free.Fits(&reserved) || !object.Match(cs, n) {
+		if !free.Fits(&reserved) || excluded[t.ServiceID] {
 			out = append(out, t)
 			continue
 		}

@@ -243,14 +243,9 @@ func (r *round) lacksPath(n *object.Node) bool {
 	return true
 }
 
-// placeable reports whether the service's placement allows a node.
+// placeable reports whether the service's placement allows a node. The API has validated the
+// constraints. Should one be invalid anyway, it stops no task, and the scheduler reports it.
 func (r *round) placeable(n *object.Node) bool {
-	p := r.svc.Spec.TaskTemplate.Placement
-	if p == nil {
-		return true
-	}
-	return object.Match(r.constraints, n) && (len(p.Platforms) == 0 ||
-		slices.ContainsFunc(p.Platforms, func(want swarm.Platform) bool {
-			return object.PlatformMatches(want, n.Description.Platform)
-		}))
+	why := r.placement.Check(n)
+	return why == object.NoMisfit || why == object.InvalidConstraint
 }

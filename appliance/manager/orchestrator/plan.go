@@ -24,10 +24,10 @@ type round struct {
 	now    time.Time
 	revert reverter
 
-	// svc is the service, and constraints are its parsed placement constraints. Both are nil if
-	// the service is being deleted.
-	svc         *object.Service
-	constraints []object.Constraint
+	// svc is the service, and placement is that of its spec. Both are zero if the service is
+	// being deleted.
+	svc       *object.Service
+	placement object.Placement
 
 	// awake names the slots that the round was asked to decide on, including those that have
 	// no task. It is nil if the round decides on all slots.
@@ -110,15 +110,8 @@ func (r *round) deleteService(svc *object.Service) {
 func (r *round) setService(svc *object.Service) {
 	r.svc = svc
 	r.revisions = map[uint64]likeness{}
-	r.constraints = nil
+	r.placement = object.NewPlacement(svc.Spec.TaskTemplate.Placement)
 	_, r.waits = startorder.Waiting(r.snap, svc)
-	if p := svc.Spec.TaskTemplate.Placement; p != nil {
-		// The API has validated the constraints. Should one be invalid anyway, the
-		// scheduler reports it.
-		if cs, err := object.ParseConstraints(p.Constraints); err == nil {
-			r.constraints = cs
-		}
-	}
 }
 
 func (r *round) policy() *swarm.RestartPolicy { return r.svc.Spec.TaskTemplate.RestartPolicy }

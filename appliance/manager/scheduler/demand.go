@@ -92,9 +92,7 @@ type demand struct {
 	reserved    Resources
 	devices     deviceDemand
 	ports       []hostPort
-	constraints []object.Constraint
-	invalid     bool // the constraints cannot be read: no node satisfies them
-	platforms   []swarm.Platform
+	placement   object.Placement
 	maxReplicas int
 	plugins     []swarm.PluginDescription
 	cluster     bool // asks for cluster volumes
@@ -124,10 +122,9 @@ func newDemand(rev *object.Revision) *demand {
 	d.format = object.Needs(rev)
 	d.image, d.repository = imageOf(rev)
 	d.local = homes.MountsData(&rev.Spec)
+	d.placement = object.NewPlacement(rev.Spec.Placement)
 	if p := rev.Spec.Placement; p != nil {
-		cs, err := object.ParseConstraints(p.Constraints)
-		d.constraints, d.invalid = cs, err != nil
-		d.platforms, d.maxReplicas = p.Platforms, int(min(p.MaxReplicas, 1<<30))
+		d.maxReplicas = int(min(p.MaxReplicas, 1<<30))
 		for _, pref := range p.Preferences {
 			if pref.Spread != nil {
 				d.descriptors = append(d.descriptors, pref.Spread.SpreadDescriptor)

@@ -51,11 +51,15 @@ func (d *demand) checkAvailable(n *candidateNode) filter {
 		return noPlugin
 	case n.format < d.format:
 		return olderFormat
-	case d.invalid || !object.Match(d.constraints, n.node):
+	}
+	switch d.placement.Check(n.node) {
+	case object.InvalidConstraint, object.UnmetConstraint:
 		return noConstraint
-	case !d.runsOn(n.node):
+	case object.WrongPlatform:
 		return noPlatform
-	case d.paths.Exclude(n.node.ID):
+	case object.NoMisfit:
+	}
+	if d.paths.Exclude(n.node.ID) {
 		return noPath
 	}
 	if f := d.devices.conflict(n); f != fit {
@@ -65,13 +69,6 @@ func (d *demand) checkAvailable(n *candidateNode) filter {
 		return d.checkMore(n)
 	}
 	return fit
-}
-
-// runsOn reports whether the node has one of the platforms.
-func (d *demand) runsOn(n *object.Node) bool {
-	return len(d.platforms) == 0 || slices.ContainsFunc(d.platforms, func(p swarm.Platform) bool {
-		return object.PlatformMatches(p, n.Description.Platform)
-	})
 }
 
 func (d *demand) checkMore(n *candidateNode) filter {

@@ -72,7 +72,7 @@ func (s *Scheduler) waitFor(t *object.Task, n *candidateNode, why wait, now time
 // to move.
 func (m *mirror) awaited(t *object.Task, d *demand, home *candidateNode, now time.Time) wait {
 	switch n := home.node; {
-	case d.invalid || d.cluster || !object.Match(d.constraints, n) || !d.runsOn(n) || !hasPlugins(n, d.plugins):
+	case d.cluster || !d.placement.Allows(n) || !hasPlugins(n, d.plugins):
 		return wait{}
 	case homes.Restarting(n):
 		return lasting("it is in maintenance")

@@ -105,7 +105,7 @@ func (l Load) Reserved() (cpu, memory int64) {
 func Fit(nodes []Load, want Use, platforms []swarm.Platform) (fitting []Load, err error) {
 	var why tally
 	d := want.demand()
-	d.platforms = platforms
+	d.placement = object.NewPlacement(&swarm.Placement{Platforms: platforms})
 	for _, l := range nodes {
 		if f := d.check(l.node); f != fit {
 			why[f]++

@@ -153,17 +153,11 @@ func (s *survey) nodesOf(svc *object.Service) string {
 
 // constraints adds the placement constraints of a service that the restored node does not meet.
 func (s *survey) constraints(svc *object.Service) {
-	if svc.Spec.TaskTemplate.Placement == nil {
-		return
-	}
-	for _, text := range svc.Spec.TaskTemplate.Placement.Constraints {
-		parsed, err := object.ParseConstraints([]string{text})
-		if err != nil || object.Match(parsed, s.self) {
-			continue
-		}
+	placement := object.NewPlacement(svc.Spec.TaskTemplate.Placement)
+	for _, text := range placement.Unmet(s.self) {
 		var met []string
 		for n := range s.snap.Nodes.All() {
-			if object.Match(parsed, n) {
+			if !slices.Contains(placement.Unmet(n), text) {
 				met = append(met, n.Description.Hostname)
 			}
 		}

@@ -88,14 +88,12 @@ func (s Service) holds(d Docker) (constraints []string) {
 	return constraints
 }
 
-// allowed returns the IDs of the nodes that meet the constraints of a service.
+// allowed returns the IDs of the nodes that meet the constraints of a service. It ignores the platforms: they change
+// with the image, so they do not keep a service with its data.
 func (d Docker) allowed(spec swarm.ServiceSpec) (nodes []string) {
-	var constraints []object.Constraint
-	if p := spec.TaskTemplate.Placement; p != nil {
-		constraints, _ = object.ParseConstraints(p.Constraints) // checkSpec refuses wrong ones
-	}
+	placement := object.NewPlacement(spec.TaskTemplate.Placement)
 	for _, n := range d.Nodes {
-		if object.Match(constraints, &object.Node{Node: n}) {
+		if len(placement.Unmet(&object.Node{Node: n})) == 0 {
 			nodes = append(nodes, n.ID)
 		}
 	}
