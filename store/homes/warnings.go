@@ -26,7 +26,7 @@ func ReplacementWarnings(s *store.Snapshot, spec swarm.ServiceSpec) []string {
 }
 
 // SplitWarnings returns a warning for each local volume or directory that deploying specs would split. It considers
-// placement constraints and where the data is, but not the free resources of the nodes.
+// the placement and where the data is, but not the free resources of the nodes.
 func SplitWarnings(s *store.Snapshot, specs ...swarm.ServiceSpec) (all []string) {
 	var drafts []*object.Service
 	for _, spec := range specs {
@@ -62,13 +62,7 @@ func MoveWarnings(s *store.Snapshot, spec swarm.ServiceSpec) []string {
 	if waits := len(swarmvolumes.UsesIn(s, svc, 1)) > 0 || decidedToWait(s, svc, local); waits {
 		return nil
 	}
-	nodes := 0
-	for n := range s.Nodes.All() {
-		if canRun(svc, n) {
-			nodes++
-		}
-	}
-	if nodes < 2 {
+	if len(candidates(s, svc)) < 2 {
 		return nil
 	}
 	return []string{fmt.Sprintf("if its node is drained, or down for a few seconds, service %s starts on another node without the data in %s: "+
@@ -88,10 +82,11 @@ func becomesSwarmVolume(drafts []*object.Service, name string) bool {
 // Evicts reports whether spec no longer allows a running task of its service on the node that it has.
 func Evicts(s *store.Snapshot, spec swarm.ServiceSpec) bool {
 	draft := draftOf(s, spec)
+	placement := object.NewPlacement(spec.TaskTemplate.Placement)
 	for t := range s.Tasks.By(store.ByService, draft.ID) {
 		n, hasNode := s.Nodes.Get(t.NodeID)
 		runs := hasNode && t.Status.State == swarm.TaskStateRunning
-		if runs && !canRun(draft, n) {
+		if runs && (isGone(n) || !placement.Allows(n)) {
 			return true
 		}
 	}
@@ -116,10 +111,12 @@ func leaving(s *store.Snapshot, svc *object.Service) (all []string) {
 	if !canMove || !MountsData(&svc.Spec.TaskTemplate) {
 		return nil
 	}
+	placement := object.NewPlacement(svc.Spec.TaskTemplate.Placement)
 	told := map[string]bool{}
 	for _, tr := range homesOf(s, svc) {
 		n, ok := s.Nodes.Get(tr.Task.NodeID)
-		if !ok || told[Name(s, tr)] || canRun(svc, n) {
+		canStay := ok && !isGone(n) && placement.Allows(n)
+		if !ok || canStay || told[Name(s, tr)] {
 			continue
 		}
 		told[Name(s, tr)] = true
@@ -154,19 +151,22 @@ func homesOf(s *store.Snapshot, svc *object.Service) (latest []Trace) {
 	return latest
 }
 
-// canRun reports whether a service's task may be on a node, now or after waiting for it.
-func canRun(svc *object.Service, n *object.Node) bool {
+// candidates returns the IDs of the nodes that a service's task may be on, now or after waiting for them.
+func candidates(s *store.Snapshot, svc *object.Service) (nodes []string) {
+	placement := object.NewPlacement(svc.Spec.TaskTemplate.Placement)
+	for n := range s.Nodes.All() {
+		if !isGone(n) && placement.Allows(n) {
+			nodes = append(nodes, n.ID)
+		}
+	}
+	return nodes
+}
+
+// isGone reports whether a node is down or drained, and tasks do not wait for it.
+func isGone(n *object.Node) bool {
 	unavailable := n.Status.State == swarm.NodeStateDown || n.Spec.Availability == swarm.NodeAvailabilityDrain
 	expectedBack := Restarting(n) || object.NodeReasonOf(n.Status) == object.NodeLate
-	if unavailable && !expectedBack {
-		return false
-	}
-	p := svc.Spec.TaskTemplate.Placement
-	if p == nil {
-		return true
-	}
-	constraints, err := object.ParseConstraints(p.Constraints)
-	return err == nil && object.Match(constraints, n)
+	return unavailable && !expectedBack
 }
 
 // splitting returns a warning if the services that share the named volume or directory will not all be on one node, and
@@ -203,15 +203,11 @@ func (sh *Sharing) splitting(svc *object.Service, name string) string {
 
 // destinations returns the nodes on which the tasks of a service may be after a deploy. A single task stays with its
 // swarm volume, or else with its local data. Other tasks may be on any node that they can run on.
-func (sh *Sharing) destinations(svc *object.Service) (nodes []string) {
+func (sh *Sharing) destinations(svc *object.Service) []string {
 	if object.ScaledToZero(&svc.Spec) {
 		return nil
 	}
-	for n := range sh.snap.Nodes.All() {
-		if canRun(svc, n) {
-			nodes = append(nodes, n.ID)
-		}
-	}
+	nodes := candidates(sh.snap, svc)
 	if !single(svc) {
 		return nodes
 	}
