@@ -74,15 +74,11 @@ func dockerPaths(spec *swarm.ServiceSpec) (sources []string) {
 	return sources
 }
 
-// eligibleNodes returns the ready nodes that meet a service's constraints.
+// eligibleNodes returns the ready nodes that a service's placement allows.
 func eligibleNodes(s *store.Snapshot, spec swarm.ServiceSpec) (nodes []*object.Node) {
-	var given []string
-	if p := spec.TaskTemplate.Placement; p != nil {
-		given = p.Constraints
-	}
-	constraints, _ := object.ParseConstraints(given) // the spec is valid
+	placement := object.NewPlacement(spec.TaskTemplate.Placement)
 	for n := range s.Nodes.All() {
-		if n.Status.State == swarm.NodeStateReady && object.Match(constraints, n) {
+		if n.Status.State == swarm.NodeStateReady && placement.Allows(n) {
 			nodes = append(nodes, n)
 		}
 	}
