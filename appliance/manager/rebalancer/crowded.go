@@ -50,15 +50,11 @@ func soleNode(s *store.Snapshot, svc *object.Service, now time.Time) (node strin
 	return node
 }
 
-// pinned reports whether a service's constraints allow no other node. That spares the survey in the usual case.
+// pinned reports whether a service's placement allows no other node. That spares the survey in the usual case.
 func pinned(s *store.Snapshot, svc *object.Service, to *object.Node) bool {
-	p := svc.Spec.TaskTemplate.Placement
-	if p == nil {
-		return false
-	}
-	constraints, _ := object.ParseConstraints(p.Constraints) // the API has validated them
+	placement := object.NewPlacement(svc.Spec.TaskTemplate.Placement)
 	for n := range s.Nodes.All() {
-		if n != to && object.Match(constraints, n) {
+		if n != to && placement.Allows(n) {
 			return false
 		}
 	}
