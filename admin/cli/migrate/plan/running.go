@@ -11,6 +11,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/admin/api"
+	"skep/store/object"
 )
 
 // A move creates services from their specs, but a spec does not always match what runs in Docker: an update may be
@@ -104,7 +105,10 @@ func (d Docker) runsFormerSpec(s swarm.Service) bool {
 // checkAvailability refuses a service that needs a node which takes no new task. A paused node keeps
 // the tasks that it has, but neither the move nor the way back could start them there again.
 func (g *Group) checkAvailability(in Input, s Service) {
-	hasOpenNode := slices.ContainsFunc(in.Docker.allowed(s.Spec), func(node string) bool { return in.closed(node) == "" })
+	placement := object.NewPlacement(s.Spec.TaskTemplate.Placement)
+	hasOpenNode := slices.ContainsFunc(in.Docker.Nodes, func(n swarm.Node) bool {
+		return placement.Allows(&object.Node{Node: n}) && in.closed(n.ID) == ""
+	})
 	needsItsNodes := s.Spec.Mode.Global != nil || s.tie() != "" || len(namedVolumes(s.Spec)) > 0
 	canStartElsewhere := hasOpenNode && !needsItsNodes
 	for _, node := range s.Nodes {

@@ -106,3 +106,17 @@ func TestMake_RefusesWhatWouldNotRunAsItDoes(t *testing.T) {
 		}
 	}
 }
+
+func TestMake_RefusesToLeaveAPausedNodeForOneThatCannotRunTheImage(t *testing.T) {
+	for architecture, want := range map[string]bool{"amd64": false, "arm64": true} {
+		in := sample()
+		in.Docker.Nodes[0].Spec.Availability = swarm.NodeAvailabilityPause
+		in.Docker.Nodes[0].Description.Platform.Architecture = "amd64"
+		in.Docker.Nodes[1].Description.Platform.Architecture = architecture
+		db(&in).TaskTemplate.ContainerSpec.Mounts = nil
+		db(&in).TaskTemplate.Placement = &swarm.Placement{Platforms: []swarm.Platform{{Architecture: "amd64"}}}
+		if got := said(Make(in)); strings.Contains(got, "service db must start on a") != want {
+			t.Errorf("b has %s: got %s", architecture, got)
+		}
+	}
+}
