@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/agext/levenshtein"
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/store/httpspec"
@@ -93,7 +94,7 @@ func nearest(label string, all map[string]place) (near string) {
 	label = label[:min(len(label), 80)]
 	least := min(3, max(1, (len(label)-len(prefix))/3)) + 1
 	for _, name := range slices.Sorted(maps.Keys(all)) {
-		d := distance(label, name)
+		d := levenshtein.Distance(label, name, nil)
 		if d == 2 && sameLetters(label, name) { // two that are swapped
 			d = 1
 		}
@@ -124,23 +125,4 @@ func LabelWarnings(spec swarm.ServiceSpec) (list []string) {
 			spec.Name, route.Name, route.Label("maintenance")))
 	}
 	return list
-}
-
-// distance counts the bytes that have to be added, removed or replaced to make b of a.
-func distance(a, b string) int {
-	row := make([]int, len(b)+1)
-	for j := range row {
-		row[j] = j
-	}
-	for i := range len(a) {
-		diagonal := row[0]
-		row[0]++
-		for j := range len(b) {
-			if a[i] != b[j] {
-				diagonal++
-			}
-			diagonal, row[j+1] = row[j+1], min(diagonal, row[j]+1, row[j+1]+1)
-		}
-	}
-	return row[len(b)]
 }
