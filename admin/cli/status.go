@@ -14,6 +14,7 @@ import (
 
 	dockercli "github.com/docker/cli/cli"
 	"github.com/docker/cli/cli/command"
+	"github.com/dustin/go-humanize/english"
 	"github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/api/types/system"
 	"github.com/moby/moby/client"
@@ -25,7 +26,6 @@ import (
 	"skep/store/cron"
 	"skep/store/labelspec"
 	"skep/store/object"
-	"skep/store/plural"
 )
 
 func statusCommand(docker command.Cli) *cobra.Command {
@@ -165,7 +165,7 @@ func (v view) print(out io.Writer) error {
 	if v.locked() {
 		fmt.Fprint(w, "CONTAINERS\tunknown until the node is unlocked\n")
 	} else {
-		fmt.Fprintf(w, "CONTAINERS\t%d running, %d stopped; %s\n", i.ContainersRunning, i.ContainersStopped, plural.Count(i.Images, "image"))
+		fmt.Fprintf(w, "CONTAINERS\t%d running, %d stopped; %s\n", i.ContainersRunning, i.ContainersStopped, english.Plural(i.Images, "image", ""))
 	}
 	if n := v.network; n != nil {
 		fmt.Fprintf(w, "NETWORKS\t%s\n", networks(n))
@@ -234,7 +234,7 @@ func networks(h *object.NetworkHealth) string {
 		encryption = "encrypted by WireGuard"
 	}
 	return fmt.Sprintf("balanced by %s, %s, %s",
-		cmp.Or(h.Balancer, "nobody"), encryption, plural.Count(h.Repaired, "repair"))
+		cmp.Or(h.Balancer, "nobody"), encryption, english.Plural(int(h.Repaired), "repair", ""))
 }
 
 func role(n swarm.Node) string {

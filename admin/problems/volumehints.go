@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/docker/go-units"
+	"github.com/dustin/go-humanize/english"
 
 	"skep/admin/api"
-	"skep/store/plural"
 )
 
 // A swarm volume has its data on one node, its home. When that data is unavailable, the user needs to know
@@ -128,5 +128,5 @@ func copySize(c *api.VolumeCopy) string {
 }
 
 func sized(files, bytes int64) string {
-	return fmt.Sprintf(" (%s, %s)", plural.Count(files, "file"), units.HumanSizeWithPrecision(float64(bytes), 3))
+	return fmt.Sprintf(" (%s, %s)", english.Plural(int(files), "file", ""), units.HumanSizeWithPrecision(float64(bytes), 3))
 }

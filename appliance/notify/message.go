@@ -7,8 +7,9 @@ import (
 	"time"
 	"unicode"
 
+	"github.com/dustin/go-humanize/english"
+
 	"skep/admin/problems"
-	"skep/store/plural"
 )
 
 // Limits of a message.
@@ -97,7 +98,7 @@ func testMessage(manager string, now time.Time) message {
 func summary(begun, ended int) string {
 	var parts []string
 	if begun > 0 {
-		parts = append(parts, plural.Count(begun, "new problem"))
+		parts = append(parts, english.Plural(begun, "new problem", ""))
 	}
 	if ended > 0 {
 		parts = append(parts, fmt.Sprintf("%d resolved", ended))

@@ -7,13 +7,13 @@ import (
 	"strings"
 
 	"github.com/containerd/errdefs"
+	"github.com/dustin/go-humanize/english"
 
 	"skep/admin/engine/poolapi"
 	"skep/admin/engine/remote"
 	"skep/appliance/manager/scheduler"
 	"skep/store/errkind"
 	"skep/store/object"
-	"skep/store/plural"
 )
 
 // loadsOf returns the loads of all nodes by their IDs. A container counts from its creation
@@ -73,7 +73,7 @@ func required(hosts []poolapi.Host, filters []poolapi.Filter) ([]poolapi.Host, e
 		}
 		left := poolapi.Keep(hosts, f.Match)
 		if n := len(hosts) - len(left); n > 0 {
-			reasons = append(reasons, f.Text+" not satisfied on "+plural.Count(n, "node"))
+			reasons = append(reasons, f.Text+" not satisfied on "+english.Plural(n, "node", ""))
 		}
 		hosts = left
 	}

@@ -24,7 +24,7 @@ const root = "../.."
 // lie in. They hold values and helpers, and import nothing of ours but other leaves.
 func leaves() []string {
 	return []string{
-		"store/durable", "store/errkind", "store/ident", "store/keylock", "store/pace", "store/plaintext", "store/plural",
+		"store/durable", "store/errkind", "store/ident", "store/keylock", "store/pace", "store/plaintext",
 		"store/needs", "store/costtest", "store/schedule", "store/backupspec", "store/httpspec", "store/latency", "store/labelspec",
 		"store/descent", "store/devicespec", "store/pagetest", "store/datapath", "store/rollout", "store/tunnel",
 		"net/endpoint", "net/modules",

@@ -10,8 +10,7 @@ import (
 	"strings"
 
 	"github.com/docker/go-units"
-
-	"skep/store/plural"
+	"github.com/dustin/go-humanize/english"
 )
 
 // totals summarises an archive, for the checks of its size and for messages. files counts the regular files, and
@@ -66,7 +65,7 @@ func (t *totals) add(o totals) {
 }
 
 func (t *totals) describe() string {
-	return plural.Count(t.files, "file") + ", " + units.HumanSize(float64(t.bytes))
+	return english.Plural(t.files, "file", "") + ", " + units.HumanSize(float64(t.bytes))
 }
 
 func (t *totals) listLargest() string {

@@ -11,13 +11,13 @@ import (
 	"time"
 
 	"github.com/docker/cli/cli/command"
+	"github.com/dustin/go-humanize/english"
 	"github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/client"
 
 	"skep/admin/cli/apiclient"
 	"skep/admin/cli/sshconn"
 	"skep/store/pace"
-	"skep/store/plural"
 )
 
 // run is one invocation of the command.
@@ -142,7 +142,7 @@ func (r *run) check(ctx context.Context) error {
 		return err
 	}
 	if s := r.swarm.state; s.id != "" {
-		r.say("Context %q has swarm %s, with %s.", r.swarm.name, s.id, plural.Count(len(s.nodes), "node"))
+		r.say("Context %q has swarm %s, with %s.", r.swarm.name, s.id, english.Plural(len(s.nodes), "node", ""))
 	}
 	for _, m := range r.machines {
 		m.say("checks passed (%s, %s, Linux %s); %s", m.facts.hostname, m.facts.arch, m.facts.kernel, m.plan)
@@ -199,7 +199,7 @@ func (r *run) summarize(ctx context.Context) error {
 		return err
 	}
 	managers := len(r.swarm.state.managers())
-	r.say("The swarm is ready, with %s and %s.", plural.Count(managers, "manager"), plural.Count(len(r.swarm.state.nodes)-managers, "worker"))
+	r.say("The swarm is ready, with %s and %s.", english.Plural(managers, "manager", ""), english.Plural(len(r.swarm.state.nodes)-managers, "worker", ""))
 	if managers == 2 {
 		r.warn("with two managers, the loss of one can still stop all changes to the swarm. Add a third with 'skep node add --manager'.")
 	}

@@ -10,13 +10,13 @@ import (
 	"time"
 
 	"github.com/containerd/errdefs"
+	"github.com/dustin/go-humanize/english"
 	"github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/client"
 
 	"skep/admin/cli/apiclient"
 	"skep/admin/cli/sshconn"
 	"skep/store/object"
-	"skep/store/plural"
 )
 
 // A node can be ready while a firewall drops its overlay packets, which only containers would notice. So the command runs
@@ -92,7 +92,7 @@ func (r *run) ping(ctx context.Context, test overlayTest, tested []*machine, nod
 func (r *run) reportPings(ctx context.Context, m *machine, check object.NetworkCheck, peers []swarm.Node) error {
 	silent := unreached(check, m.facts.swarm.NodeID, peers)
 	if len(silent) == 0 {
-		m.say("the overlay network works to and from %s", plural.Count(len(peers)-1, "node"))
+		m.say("the overlay network works to and from %s", english.Plural(len(peers)-1, "node", ""))
 		return nil
 	}
 	var names []string

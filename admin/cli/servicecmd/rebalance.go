@@ -11,6 +11,7 @@ import (
 
 	"github.com/containerd/errdefs"
 	"github.com/docker/cli/cli/command"
+	"github.com/dustin/go-humanize/english"
 	"github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/client"
 	"github.com/spf13/cobra"
@@ -18,7 +19,6 @@ import (
 	"skep/admin/api"
 	"skep/admin/cli/apiclient"
 	"skep/store/pace"
-	"skep/store/plural"
 )
 
 const (
@@ -94,7 +94,7 @@ func (r *run) service(ctx context.Context, name string) error {
 		case r.detach && reply.Passes:
 			r.say("%s: will be rebalanced later, because %s", name, reply.Reason)
 		case len(reply.Moves) == 0 && moved > 0:
-			r.say("%s: moved %s; %s", name, plural.Count(moved, "task"), reply.Reason)
+			r.say("%s: moved %s; %s", name, english.Plural(moved, "task", ""), reply.Reason)
 		case len(reply.Moves) == 0 && !r.quiet:
 			r.say("%s: nothing to move: %s", name, reply.Reason)
 		case len(reply.Moves) > 0 && moved == 0:
@@ -112,7 +112,7 @@ func (r *run) service(ctx context.Context, name string) error {
 }
 
 func (r *run) announce(name string, moves []api.TaskMove) {
-	count := plural.Count(len(moves), "task")
+	count := english.Plural(len(moves), "task", "")
 	if len(moves) == api.MaxMoves {
 		count = "at least " + count
 	}

@@ -9,11 +9,11 @@ import (
 
 	dockercli "github.com/docker/cli/cli"
 	"github.com/docker/cli/cli/command"
+	"github.com/dustin/go-humanize/english"
 	"github.com/spf13/cobra"
 
 	"skep/admin/api"
 	"skep/admin/cli/apiclient"
-	"skep/store/plural"
 )
 
 func diffCommand(docker command.Cli) *cobra.Command {
@@ -98,7 +98,7 @@ func printSteps(w io.Writer, steps []api.StackStep) {
 	if changes == 0 {
 		fmt.Fprintln(w, "Nothing changes.")
 	} else {
-		fmt.Fprintln(w, plural.Count(changes, "change")+".")
+		fmt.Fprintln(w, english.Plural(changes, "change", "")+".")
 	}
 }
 

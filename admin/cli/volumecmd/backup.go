@@ -8,11 +8,11 @@ import (
 	"time"
 
 	"github.com/docker/cli/cli"
+	"github.com/dustin/go-humanize/english"
 	"github.com/spf13/cobra"
 
 	"skep/admin/api"
 	"skep/admin/cli/apiclient"
-	"skep/store/plural"
 )
 
 const fromUsage = "Secret that describes the backup target (default: the volume's own target)"
@@ -55,7 +55,7 @@ func (c commands) backedUp(asked, v api.Volume) (bool, error) {
 		return false, fmt.Errorf("backup of volume %s: %s", v.Name, apiclient.Printable(b.Error))
 	}
 	last := v.Backup.Last
-	c.say("Backup %s of volume %s has %s and %s; it added %s to the target.", last.ShortID(), v.Name, plural.Count(last.Files, "file"), size(last.Size), size(last.Added))
+	c.say("Backup %s of volume %s has %s and %s; it added %s to the target.", last.ShortID(), v.Name, english.Plural(int(last.Files), "file", ""), size(last.Size), size(last.Added))
 	if v.Backup.Emptied {
 		c.say("No older backup was removed, because %s", api.ShrunkBackup(v.Name))
 	}
@@ -197,7 +197,7 @@ func (c commands) runRestore(ctx context.Context, name string, req api.RestoreRe
 func (c commands) describe(name string, r api.VolumeRestore) {
 	b := r.Backup
 	c.say("Backup %s of volume %s is %s old (%s), and has %s and %s.",
-		b.ShortID(), name, api.Age(r.Now, b.Taken), b.Taken.Local().Format(time.DateTime), plural.Count(b.Files, "file"), size(b.Size))
+		b.ShortID(), name, api.Age(r.Now, b.Taken), b.Taken.Local().Format(time.DateTime), english.Plural(int(b.Files), "file", ""), size(b.Size))
 	if b.Origin != "" && !b.Own {
 		c.say("The backup was not made from this volume: its origin is %s.", b.Origin)
 	}
@@ -212,7 +212,7 @@ func (c commands) describe(name string, r api.VolumeRestore) {
 		c.say("Newer backups are skipped (%d), because another volume of the task has no good backup from the same point in time. Use '--snapshot %s' to restore the newest anyway.", n, r.Unshared[n-1].ShortID())
 	}
 	for _, other := range r.With {
-		c.say("Volume %s is also replaced, with its backup %s from the same point in time (%s, %s).", other.Volume, other.Backup.ShortID(), plural.Count(other.Backup.Files, "file"), size(other.Backup.Size))
+		c.say("Volume %s is also replaced, with its backup %s from the same point in time (%s, %s).", other.Volume, other.Backup.ShortID(), english.Plural(int(other.Backup.Files), "file", ""), size(other.Backup.Size))
 	}
 	switch {
 	case r.Command != "":

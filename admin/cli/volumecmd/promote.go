@@ -9,12 +9,12 @@ import (
 	"time"
 
 	"github.com/docker/cli/cli"
+	"github.com/dustin/go-humanize/english"
 	"github.com/spf13/cobra"
 
 	"skep/admin/api"
 	"skep/admin/cli/apiclient"
 	"skep/store/object"
-	"skep/store/plural"
 )
 
 // A volume's data is on one node, its home. If that node is lost, the volume can continue from a copy on another
@@ -164,7 +164,7 @@ func (c commands) explainProposal(proposal api.Promotions) {
 func (c commands) explainFill(ps api.Promotions, f api.Fill) {
 	if b := f.Backup; b != nil {
 		c.say("Volume %s will be restored from backup %s on %s. The backup is %s old (%s) and has %s and %s. Later writes are not in it.",
-			f.Volume, b.ShortID(), ps.Node, api.Age(ps.Now, b.Taken), b.Taken.Local().Format(time.DateTime), plural.Count(b.Files, "file"), size(b.Size))
+			f.Volume, b.ShortID(), ps.Node, api.Age(ps.Now, b.Taken), b.Taken.Local().Format(time.DateTime), english.Plural(int(b.Files), "file", ""), size(b.Size))
 		if b.Flaw != "" {
 			c.say("  The backup is marked as %s.", b.Flaw)
 		}
@@ -175,7 +175,7 @@ func (c commands) explainFill(ps api.Promotions, f api.Fill) {
 		c.say("Volume %s starts empty on %s. If its old data reappears, it is kept as a local volume.", f.Volume, ps.Node)
 	}
 	if f.Backup == nil && f.Files > 0 { // a measurement without files may be from before the first write
-		c.say("  It had %s and %s when it was last measured.", plural.Count(f.Files, "file"), size(f.Size))
+		c.say("  It had %s and %s when it was last measured.", english.Plural(int(f.Files), "file", ""), size(f.Size))
 	}
 	c.explainOthers(ps.Now, f.Others)
 }
@@ -194,7 +194,7 @@ func (c commands) explainPromotion(now time.Time, p api.Promotion) {
 		c.say("Volume %s continues with the data on %s (%s). Data written on other nodes is kept there as a local volume.", p.Volume, p.Node, summary(now, *p.Data))
 	}
 	if !p.Taken.IsZero() && p.Data != nil && p.Data.Files >= 0 {
-		c.say("  It has %s and %s.", plural.Count(p.Data.Files, "file"), size(p.Data.Size))
+		c.say("  It has %s and %s.", english.Plural(int(p.Data.Files), "file", ""), size(p.Data.Size))
 	}
 	if p.Taken.IsZero() && p.Data != nil && !p.Data.Taken.IsZero() {
 		c.say("  It is %s old (%s). Later writes are not in it.", api.Age(now, p.Data.Taken), p.Data.Taken.Local().Format(time.DateTime))

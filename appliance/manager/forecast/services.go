@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/dustin/go-humanize/english"
 	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/swarm"
 
@@ -15,7 +16,6 @@ import (
 	"skep/store/datapath"
 	"skep/store/homes"
 	"skep/store/object"
-	"skep/store/plural"
 	"skep/store/startorder"
 	"skep/store/volumes"
 )
@@ -90,11 +90,11 @@ func (l *loss) fate(svc *object.Service, lost []*object.Task) api.LossEffect {
 	var parts []string
 	if len(targets) > 0 {
 		e.Outcome = api.Recovers
-		parts = append([]string{"restarts " + plural.Count(len(targets), "task") + " on " + strings.Join(distinct(targets), ", ")}, distinct(caveats)...)
+		parts = append([]string{"restarts " + english.Plural(len(targets), "task", "") + " on " + strings.Join(distinct(targets), ", ")}, distinct(caveats)...)
 	}
 	if kept := l.kept(svc); kept > 0 {
 		e.Outcome = api.Continues
-		parts = slices.Insert(parts, 0, "keeps "+plural.Count(kept, "task"))
+		parts = slices.Insert(parts, 0, "keeps "+english.Plural(kept, "task", ""))
 	}
 	switch {
 	case e.Outcome == api.Recovers && lacksData:
@@ -103,7 +103,7 @@ func (l *loss) fate(svc *object.Service, lost []*object.Task) api.LossEffect {
 		parts = obstacles[:1]
 	case len(obstacles) > 0 && !object.IsGlobal(svc.Spec.Mode):
 		e.Degraded = true
-		parts = append(parts, "lacks "+plural.Count(len(obstacles), "task")+": "+obstacles[0])
+		parts = append(parts, "lacks "+english.Plural(len(obstacles), "task", "")+": "+obstacles[0])
 	}
 	e.Reason = strings.Join(parts, "; ")
 	return e

@@ -2,13 +2,14 @@ package scheduler
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 	"strings"
 
+	"github.com/dustin/go-humanize/english"
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/store/object"
-	"skep/store/plural"
 )
 
 // filter is a reason why a node is not fit, in the order of the checks.
@@ -115,7 +116,7 @@ func (t *tally) explain() string {
 }
 
 func (f filter) explain(n int) string {
-	nodes := plural.Count(n, "node")
+	nodes := fmt.Sprintf("%d %s", n, english.PluralWord(n, "node", "")) // Docker's text has no thousands separator
 	switch f {
 	case notReady:
 		return nodes + " not available for new tasks"
