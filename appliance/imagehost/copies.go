@@ -166,7 +166,7 @@ func (c *Copier) copyTo(ctx context.Context, node string, n need, st *copyState)
 	if err == nil {
 		st.failures = 0
 	} else if !a.refused {
-		st.due = a.at.Add(min(copyDelay<<min(st.failures, 8), maxCopyDelay))
+		st.due = a.at.Add(pace.Backoff{First: copyDelay, Max: maxCopyDelay}.After(st.failures))
 		if st.failures++; st.failures == 1 && ctx.Err() == nil {
 			c.Logger.WarnContext(ctx, "could not copy the image of a service", "service", n.service(), "node", node, "err", err)
 		}

@@ -123,8 +123,9 @@ func (e *Engine) awaitSent(ctx context.Context, c *instance) {
 		defer c.mu.Unlock()
 		return time.Now().Before(c.killTimeLocked())
 	}
-	for wait := poll; hasTime() && netconf.HasUnsentData(e.cfg.Within, at.Namespace); wait = min(2*wait, 10*poll) {
-		if pace.Pause(ctx, wait) != nil {
+	backoff := pace.Backoff{First: poll, Max: 10 * poll}
+	for hasTime() && netconf.HasUnsentData(e.cfg.Within, at.Namespace) {
+		if pace.Pause(ctx, backoff.Next()) != nil {
 			return
 		}
 	}

@@ -20,7 +20,7 @@ func (b *Backoff) Next() time.Duration {
 func (b *Backoff) Reset() { b.pauses = 0 }
 
 // After returns the pause that follows that many earlier ones, for callers that count attempts themselves.
-func (b *Backoff) After(pauses int) time.Duration {
+func (b Backoff) After(pauses int) time.Duration {
 	d := b.First
 	for ; pauses > 0 && 0 < d && d < b.Max; pauses-- {
 		d *= 2

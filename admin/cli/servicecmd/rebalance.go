@@ -130,7 +130,8 @@ func (r *run) ask(ctx context.Context, name string, afterMove bool) (reply api.R
 	if afterMove {
 		deadline = deadline.Add(r.pauses(ctx, name))
 	}
-	for wait := pollInterval; ; wait = min(2*wait, 5*time.Second) {
+	backoff := pace.Backoff{First: pollInterval, Max: 5 * time.Second}
+	for {
 		reply = api.Rebalancing{}
 		if err = apiclient.Post(ctx, r.docker.Client(), path, struct{}{}, &reply); err != nil || !reply.Passes || r.detach {
 			return reply, err
@@ -138,6 +139,7 @@ func (r *run) ask(ctx context.Context, name string, afterMove bool) (reply api.R
 		if time.Now().After(deadline) {
 			return reply, fmt.Errorf("not rebalanced, because %s: see 'skep service ps %s'", apiclient.Printable(reply.Reason), name)
 		}
+		wait := backoff.Next()
 		if reply.Reason != said && wait > time.Second {
 			said = reply.Reason
 			r.say("%s: waiting, because %s", name, said)

@@ -12,6 +12,7 @@ import (
 	"skep/store"
 	"skep/store/httproute"
 	"skep/store/object"
+	"skep/store/pace"
 )
 
 // jobTimeout bounds a job. The next one continues its order.
@@ -57,7 +58,7 @@ func (j *job) run(ctx context.Context) {
 	f := j.explain(err)
 	wait := j.keeper.recheck
 	if !f.local {
-		wait = min(wait<<min(j.memory.failures, 16), 15*time.Minute)
+		wait = pace.Backoff{First: wait, Max: 15 * time.Minute}.After(j.memory.failures)
 		j.memory.failures++
 	}
 	j.memory.retry = time.Now().Add(wait)

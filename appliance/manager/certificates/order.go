@@ -137,7 +137,8 @@ func (j *job) listOrders(ctx context.Context) (urls []string) {
 // complete takes an order from whichever state it is in to a stored certificate.
 func (j *job) complete(ctx context.Context, order acme.Order) (err error) {
 	accepted := false
-	for pause := 100 * time.Millisecond; err == nil; pause = min(2*pause, 5*time.Second) {
+	backoff := pace.Backoff{First: 100 * time.Millisecond, Max: 5 * time.Second}
+	for err == nil {
 		switch order.Status {
 		case acme.StatusValid:
 			return j.lostIfRefused(j.download(ctx, order))
@@ -146,7 +147,7 @@ func (j *job) complete(ctx context.Context, order acme.Order) (err error) {
 		case acme.StatusPending, acme.StatusProcessing:
 			if order.Status == acme.StatusPending && !accepted {
 				accepted, err = true, j.accept(ctx, order)
-			} else if err = j.pause(ctx, pause); err == nil {
+			} else if err = j.pause(ctx, backoff.Next()); err == nil {
 				order, err = j.client.GetOrder(ctx, j.account, order)
 			}
 		default:

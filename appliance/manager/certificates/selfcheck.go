@@ -18,6 +18,7 @@ import (
 	"skep/store/httproute"
 	"skep/store/httpspec"
 	"skep/store/object"
+	"skep/store/pace"
 )
 
 const (
@@ -89,13 +90,14 @@ func (j *job) present(ctx context.Context, token, answer string) error {
 // certificates of all names expire.
 func (j *job) awaitProxies(ctx context.Context, version uint64) (behind []string, err error) {
 	deadline := time.Now().Add(j.keeper.patience)
-	for pause := 5 * time.Millisecond; ; pause = min(2*pause, 250*time.Millisecond) {
+	backoff := pace.Backoff{First: 5 * time.Millisecond, Max: 250 * time.Millisecond}
+	for {
 		nodes, ok := j.keeper.Unconfirmed(version)
 		late := time.Now().After(deadline)
 		if ok && (len(nodes) == 0 || late) {
 			return nodes, nil
 		}
-		if late || loop.Wait(ctx, nil, time.Now().Add(pause)) != nil {
+		if late || loop.Wait(ctx, nil, time.Now().Add(backoff.Next())) != nil {
 			return nil, &attemptError{local: true, text: "the leader could not send the challenge to the proxies"}
 		}
 	}

@@ -96,7 +96,7 @@ func (res bgResult) next(req *bgRequest) time.Time {
 	if res.failures == 0 {
 		return res.at.Add(req.again)
 	}
-	return res.at.Add(min(bgRetry<<min(res.failures-1, 8), maxBgRetry))
+	return res.at.Add(pace.Backoff{First: bgRetry, Max: maxBgRetry}.After(res.failures - 1))
 }
 
 // bgRequests returns the background requests that the volumes' records in the store call for. It is called only if

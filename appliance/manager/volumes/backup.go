@@ -12,6 +12,7 @@ import (
 	"skep/appliance/wire/volumerpc"
 	"skep/store"
 	"skep/store/object"
+	"skep/store/pace"
 	rules "skep/store/volumes"
 )
 
@@ -158,7 +159,7 @@ func backOff(failures int) time.Duration {
 	if failures <= 0 {
 		return uncountedBackOff
 	}
-	return min(backupRetry<<min(failures-1, 8), longestBackOff)
+	return pace.Backoff{First: backupRetry, Max: longestBackOff}.After(failures - 1)
 }
 
 // admitsBackup reports whether a backup or a verification may start now. Unlike in [controller.admits], the volume's

@@ -9,6 +9,7 @@ import (
 
 	"skep/store/homes"
 	"skep/store/object"
+	"skep/store/pace"
 	rules "skep/store/volumes"
 )
 
@@ -94,7 +95,7 @@ func shareObstacle(group []*object.Volume) {
 
 // mayStartMove reports whether a move of a volume may start now.
 func (mv *mover) mayStartMove(v *object.Volume) bool {
-	pause := min(drainRetry<<min(max(v.MoveFailures-1, 0), 16), maxDrainRetry)
+	pause := pace.Backoff{First: drainRetry, Max: maxDrainRetry}.After(v.MoveFailures - 1)
 	ready := v.Move == nil && mv.polled(v) && mv.confirmed(v)
 	noneCounted := v.MoveFailures == 0 && mv.snap.Cluster().Level() >= rules.LineageFormat // a lower format level stores no count
 	return ready && (noneCounted || mv.elapsed(v.MoveFailed, pause))

@@ -11,6 +11,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	"skep/store/object"
+	"skep/store/pace"
 	rules "skep/store/volumes"
 )
 
@@ -52,13 +53,13 @@ func (f failure) pause(v *object.Volume) time.Duration {
 	// A user who has changed the options wants to see whether that has helped.
 	sameOptions := v != nil && maps.Equal(f.options, v.Options)
 	if f.froze > 0 && sameOptions {
-		return min(min(f.every, syncRetry)<<min(f.froze-1, 16), maxSyncRetry)
+		return pace.Backoff{First: min(f.every, syncRetry), Max: maxSyncRetry}.After(f.froze - 1)
 	}
 	longest := maxStepRetry
 	if opensCheaply := v != nil && v.Origin != "" && v.Origin != object.OriginKept; opensCheaply { // kept data may have to be built
 		longest = maxActivateRetry
 	}
-	return min(firstStepRetry<<min(f.count-1, 8), longest)
+	return pace.Backoff{First: firstStepRetry, Max: longest}.After(f.count - 1)
 }
 
 // runSteps cancels the steps that are obsolete, and starts those that are due.

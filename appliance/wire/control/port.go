@@ -116,10 +116,7 @@ func (p *Port) Serve(ctx context.Context, ln net.Listener) error {
 			return fmt.Errorf("accept on control port: %w", err)
 		case err != nil:
 			p.cfg.Logger.WarnContext(ctx, "accepting on the control port failed", "err", err)
-			select {
-			case <-time.After(acceptPause):
-			case <-ctx.Done():
-			}
+			_ = pace.Pause(ctx, acceptPause) // the next round sees the end of ctx
 			continue
 		}
 		l := p.accept(conn)
@@ -259,9 +256,7 @@ func (p *Port) reauthorizeAll(ctx context.Context) {
 			}
 		}
 		trusted = id
-		select {
-		case <-time.After(reauthorizePause * time.Duration(1+len(all)/2000)):
-		case <-ctx.Done():
+		if pace.Pause(ctx, reauthorizePause*time.Duration(1+len(all)/2000)) != nil {
 			return
 		}
 	}

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"sync/atomic"
 	"time"
+
+	"skep/store/pace"
 )
 
 // A backup can take hours, and should survive a short outage of its target. This file repeats calls that fail because
@@ -60,7 +62,8 @@ func (r *retrying) limit(o *outage) time.Duration {
 // repeat calls call until its error is no [outage], the outage has lasted too long, or ctx ends.
 func repeat[T any](ctx context.Context, r *retrying, call func() (T, error)) (T, error) {
 	var since time.Time
-	for pause := firstBackoff; ; pause = min(2*pause, maxBackoff) {
+	backoff := pace.Backoff{First: firstBackoff, Max: maxBackoff}
+	for {
 		began := time.Now()
 		result, err := call()
 		o, away := errors.AsType[*outage](err)
@@ -74,10 +77,8 @@ func repeat[T any](ctx context.Context, r *retrying, call func() (T, error)) (T,
 		if lasted := time.Since(since); lasted >= r.limit(o) {
 			return result, fmt.Errorf("%w (tried for %s)", err, lasted.Round(time.Second))
 		}
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
-			return result, fmt.Errorf("%w: %w", context.Cause(ctx), err)
+		if cause := pace.Pause(ctx, backoff.Next()); cause != nil {
+			return result, fmt.Errorf("%w: %w", cause, err)
 		}
 	}
 }
