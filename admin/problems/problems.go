@@ -20,7 +20,6 @@ import (
 	"net/netip"
 	"strings"
 	"time"
-	"unicode"
 
 	"github.com/moby/moby/api/types/swarm"
 
@@ -309,11 +308,4 @@ func Warnings(f Facts) (lines []string) {
 }
 
 // quoted returns text as one word of a shell.
-func quoted(text string) string {
-	if text != "" && !strings.ContainsFunc(text, func(r rune) bool {
-		return !unicode.IsLetter(r) && !unicode.IsDigit(r) && !strings.ContainsRune("/._-:@", r)
-	}) {
-		return text
-	}
-	return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
-}
+func quoted(text string) string { return api.ShellWord(text) }

@@ -16,20 +16,12 @@ import (
 func (s *session) command(verb string, e *entry, options ...string) string {
 	words := []string{"skep migrate", verb}
 	if s.flags.from != defaultFrom {
-		words = append(words, "--from", quoted(s.flags.from))
+		words = append(words, "--from", api.ShellWord(s.flags.from))
 	}
 	if dir, err := filepath.Abs(s.flags.journalDir); err == nil && dir != defaultJournal {
-		words = append(words, "--journal", quoted(dir))
+		words = append(words, "--journal", api.ShellWord(dir))
 	}
 	return strings.Join(append(append(words, options...), title(&e.Group)), " ")
-}
-
-// quoted quotes a word for the shell, if it needs that.
-func quoted(word string) string {
-	if !strings.ContainsAny(word, " \t'\"\\$&;|<>()*?#`") {
-		return word
-	}
-	return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
 }
 
 // report makes skep status show the groups that are in the middle of a move, whose services may be down. Nodes

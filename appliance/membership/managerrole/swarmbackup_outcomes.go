@@ -10,6 +10,7 @@ import (
 	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/swarm"
 
+	"skep/admin/api"
 	"skep/pki/backup"
 	"skep/store"
 	"skep/store/cron"
@@ -173,7 +174,7 @@ func (s *survey) node(n *object.Node) {
 	var pairs, flags []string
 	for _, key := range slices.Sorted(maps.Keys(labels)) {
 		pairs = append(pairs, key+"="+labels[key])
-		flags = append(flags, "--label-add "+shellWord(key+"="+labels[key]))
+		flags = append(flags, "--label-add "+api.ShellWord(key)+"="+api.ShellWord(labels[key]))
 	}
 	o := backup.Outcome{Kind: "node", Name: n.Description.Hostname}
 	switch {
@@ -201,13 +202,4 @@ func usersLabels(n *object.Node) map[string]string {
 	labels := maps.Clone(n.Spec.Labels)
 	maps.DeleteFunc(labels, func(key, _ string) bool { return strings.HasPrefix(key, labelspec.Prefix) })
 	return labels
-}
-
-// shellWord quotes a text for a command that a user is to paste.
-func shellWord(text string) string {
-	const plain = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789=._-/:"
-	if strings.Trim(text, plain) == "" {
-		return text
-	}
-	return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
 }
