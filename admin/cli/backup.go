@@ -113,7 +113,22 @@ func readBackupKey(docker command.Cli, kind backup.Kind, path string) (string, e
 	if len(text) > maxKeyFile {
 		return "", fmt.Errorf("--passphrase-file: %s has more than %d bytes; the file must contain only the %s", path, maxKeyFile, kind.Name())
 	}
-	return strings.TrimSpace(string(plaintext.Normalize(text))), err
+	return backupKeyIn(string(text)), err
+}
+
+// backupKeyIn returns the passphrase or the unlock key in a file. Existing backups are encrypted with the result, so it
+// must never change for any file, not even for one of random bytes. A file counts as UTF-16 if its length is even, and
+// it starts with a byte-order mark or has a single zero byte in its first two.
+func backupKeyIn(file string) string {
+	switch {
+	case file == "" || len(file)%2 != 0:
+		file = "\ufeff" + strings.TrimPrefix(file, "\ufeff")
+	case file[0] != 0 && file[1] == 0:
+		file = "\xff\xfe" + file
+	case file[0] == 0 && file[1] != 0:
+		file = "\xfe\xff" + file
+	}
+	return strings.TrimSpace(string(plaintext.Normalize([]byte(file))))
 }
 
 // sendWithKey sends a request with a backup's key. The caller closes the reply's body.

@@ -15,7 +15,6 @@ import (
 	"gopkg.in/yaml.v3"
 
 	"skep/admin/config"
-	"skep/store/plaintext"
 )
 
 // firstInterface is the kernel's name for the first network card. The OS image does not rename interfaces.
@@ -74,7 +73,7 @@ func (m *machineSettings) interfaces(text []byte, warnings io.Writer) ([]map[str
 	var file struct {
 		Network struct{ Interfaces []map[string]any }
 	}
-	if err := yaml.Unmarshal(plaintext.Normalize(text), &file); err != nil {
+	if err := yaml.Unmarshal(text, &file); err != nil {
 		return nil, err
 	}
 	all := file.Network.Interfaces

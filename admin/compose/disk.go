@@ -122,10 +122,7 @@ func (r *disk) rawEnv(name string, optional bool, variables map[string]string) (
 	if err != nil {
 		return nil, err
 	}
-	if bytes.IndexByte(data, 0) >= 0 { // UTF-16
-		data = plaintext.Normalize(data)
-	}
-	lines, err := kvfile.ParseFromReader(bytes.NewReader(data), func(key string) (string, bool) {
+	lines, err := kvfile.ParseFromReader(bytes.NewReader(plaintext.Decode(data)), func(key string) (string, bool) {
 		value, ok := variables[key]
 		return value, ok && r.budget.spend(len(value)) == nil
 	})

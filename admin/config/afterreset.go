@@ -1,16 +1,12 @@
 package config
 
-import (
-	"gopkg.in/yaml.v3"
-
-	"skep/store/plaintext"
-)
+import "gopkg.in/yaml.v3"
 
 // AfterReset says what a node file makes a machine do once its data is gone. The text may have hidden secrets, which
 // [Parse] would refuse. The result is empty if the text is not YAML.
 func AfterReset(text []byte) string {
 	var file struct{ Swarm map[string]any }
-	if yaml.Unmarshal(plaintext.Normalize(text), &file) != nil {
+	if yaml.Unmarshal(text, &file) != nil {
 		return ""
 	}
 	if _, ok := file.Swarm["init"]; ok {

@@ -28,13 +28,12 @@ func utf16As(order binary.AppendByteOrder, text string) []byte {
 // saved are the forms that people's programs save a text in.
 func saved(text string) map[string][]byte {
 	return map[string][]byte{
-		"as it is":            []byte(text),
-		"byte-order mark":     []byte("\ufeff" + text),
-		"carriage returns":    []byte(strings.ReplaceAll(text, "\n", "\r\n")),
-		"only returns":        []byte(strings.ReplaceAll(text, "\n", "\r")),
-		"UTF-16":              utf16As(binary.LittleEndian, "\ufeff"+strings.ReplaceAll(text, "\n", "\r\n")),
-		"UTF-16, big end":     utf16As(binary.BigEndian, "\ufeff"+text),
-		"UTF-16 without mark": utf16As(binary.LittleEndian, text),
+		"as it is":         []byte(text),
+		"byte-order mark":  []byte("\ufeff" + text),
+		"carriage returns": []byte(strings.ReplaceAll(text, "\n", "\r\n")),
+		"only returns":     []byte(strings.ReplaceAll(text, "\n", "\r")),
+		"UTF-16":           utf16As(binary.LittleEndian, "\ufeff"+strings.ReplaceAll(text, "\n", "\r\n")),
+		"UTF-16, big end":  utf16As(binary.BigEndian, "\ufeff"+text),
 	}
 }
 
