@@ -96,24 +96,19 @@ func (d *decoder) add(n *yaml.Node, key, format string, args ...any) {
 // document returns the root of the only document in b. It returns nil if b is empty, or has
 // problems that keep it from being decoded.
 func (d *decoder) document(b []byte) *yaml.Node {
-	if p, bad := unreadable(b); bad {
-		d.problems = append(d.problems, p)
-		return nil
-	}
-	b = yamlText(b)
-	dec := yaml.NewDecoder(bytes.NewReader(b))
+	dec := yaml.NewDecoder(bytes.NewReader(yamlText(b)))
 	var doc, second yaml.Node
 	switch err := dec.Decode(&doc); {
 	case errors.Is(err, io.EOF):
 		return nil
 	case err != nil:
-		d.syntax(b, err)
+		d.syntax(err)
 		return nil
 	}
 	switch err := dec.Decode(&second); {
 	case errors.Is(err, io.EOF):
 	case err != nil:
-		d.syntax(b, err)
+		d.syntax(err)
 		return nil
 	default:
 		d.add(&second, "", "found a second YAML document; the file must have only one")
@@ -126,7 +121,7 @@ func (d *decoder) document(b []byte) *yaml.Node {
 }
 
 // syntax reports an error of the YAML parser, which has the line in its text.
-func (d *decoder) syntax(b []byte, err error) {
+func (d *decoder) syntax(err error) {
 	text := strings.TrimPrefix(err.Error(), "yaml: ")
 	line := 1
 	if rest, ok := strings.CutPrefix(text, "line "); ok {
@@ -135,9 +130,6 @@ func (d *decoder) syntax(b []byte, err error) {
 				line, text = max(n, 1), after
 			}
 		}
-	}
-	if tab := tabbed(b, line); tab > 0 && (strings.Contains(text, "tab character") || strings.Contains(text, "cannot start any token")) {
-		line, text = tab, "indented with a tab; want spaces"
 	}
 	d.problems = append(d.problems, Problem{line, 1, "", "not YAML: " + text})
 }

@@ -11,24 +11,28 @@ import (
 	"skep/store/plaintext"
 )
 
-// yamlText removes what has no meaning in a node file but makes the YAML parser fail: the
-// directive with the version, tabs on empty lines, and the code fences of a Markdown page.
-// The lines keep their numbers.
-func yamlText(b []byte) []byte {
+// Undecorated blanks the lines that have no meaning but make the YAML parser fail: the code fences of a Markdown page,
+// the directive with the version, and blank lines or comments that start with a tab. Stored node files and stack files
+// may have them.
+func Undecorated(b []byte) []byte {
 	var out bytes.Buffer
-	prolog := true
 	for line := range bytes.Lines(b) {
 		text := bytes.TrimSpace(line)
-		comment := len(text) == 0 || text[0] == '#'
-		prolog = prolog && (comment || text[0] == '%')
-		switch {
-		case prolog && bytes.HasPrefix(line, []byte("%YAML 1.")), comment && line[0] == '\t', bytes.HasPrefix(line, []byte("```")):
-			out.WriteByte('\n')
-		default:
-			out.Write(spaced(line))
+		blank := line[0] == '\t' && (len(text) == 0 || text[0] == '#')
+		if blank || bytes.HasPrefix(line, []byte("```")) || bytes.HasPrefix(line, []byte("%YAML 1.")) {
+			line = []byte("\n")
 		}
+		out.Write(line)
 	}
 	return out.Bytes()
+}
+
+// yamlText prepares a node file for the YAML parser. The lines keep their numbers.
+func yamlText(b []byte) (out []byte) {
+	for line := range bytes.Lines(Undecorated(b)) {
+		out = append(out, spaced(line)...)
+	}
+	return out
 }
 
 // spaced replaces the no-break spaces around a key, which web pages and word processors
@@ -52,44 +56,6 @@ func spaced(line []byte) []byte {
 	}
 	plain := bytes.ReplaceAll(line[:len(line)-len(value)], []byte(other), []byte(" "))
 	return append(plain, value...)
-}
-
-// tabbed returns the number of the first line, from the given one on, that is indented with a
-// tab, or 0.
-func tabbed(b []byte, from int) int {
-	number := 0
-	for line := range bytes.Lines(b) {
-		number++
-		indent := line[:len(line)-len(bytes.TrimLeft(line, " \t"))]
-		if number >= from && bytes.Contains(indent, []byte("\t")) {
-			return number
-		}
-	}
-	return 0
-}
-
-// unreadable returns a problem for the first byte that is not UTF-8 or is a control character.
-func unreadable(b []byte) (Problem, bool) {
-	for i := 0; i < len(b); {
-		r, size := utf8.DecodeRune(b[i:])
-		switch {
-		case r == utf8.RuneError && size == 1:
-			return problemAt(b, i, fmt.Sprintf("the byte 0x%02x is not UTF-8; save the file as UTF-8", b[i])), true
-		case r < ' ' && r != '\t' && r != '\n', r == 0x7f:
-			return problemAt(b, i, fmt.Sprintf("the control character 0x%02x is not text; remove it", b[i])), true
-		}
-		i += size
-	}
-	return Problem{}, false
-}
-
-// CheckText returns an error with the position of the first byte that is neither text in
-// UTF-8 nor in UTF-16.
-func CheckText(name string, b []byte) error {
-	if p, found := unreadable(plaintext.Normalize(b)); found {
-		return &Error{Name: name, Problems: []Problem{p}}
-	}
-	return nil
 }
 
 // problemAt returns a problem with the line and the column of an offset.

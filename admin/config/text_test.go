@@ -70,13 +70,11 @@ func TestLoad_ReadsWhateverFormAFileWasSavedIn(t *testing.T) {
 	}
 }
 
-func TestParse_NamesTheLineThatIsNoText(t *testing.T) {
+func TestParse_RefusesWhatIsNoYAMLText(t *testing.T) {
 	for _, tt := range []struct{ name, in, want string }{
-		{"Latin-1", "hostname: a\n\n# f\xfcr das B\xfcro\n", "f:3:4: the byte 0xfc is not UTF-8; save the file as UTF-8"},
-		{"letters before", "hostname: a\n# fü\xfc\n", "f:2:5: the byte 0xfc is not UTF-8; save the file as UTF-8"},
-		{"binary", "hostname: a\x01\n", "f:1:12: the control character 0x01 is not text; remove it"},
-		{"tab", "hostname: a\n\nswarm:\n  listen: 0.0.0.0:2377\n  \tadvertise: 10.0.0.1\n", "f:5:1: not YAML: indented with a tab; want spaces"},
-		{"tabs", "hostname: a\n\n\nswarm:\n\tlisten: 0.0.0.0:2377\n", "f:5:1: not YAML: indented with a tab; want spaces"},
+		{"Latin-1", "hostname: a\n\n# f\xfcr das B\xfcro\n", "f:1:1: not YAML: invalid leading UTF-8 octet"},
+		{"binary", "hostname: a\x01\n", "f:1:1: not YAML: control characters are not allowed"},
+		{"tab", "hostname: a\n\n\nswarm:\n\tlisten: 0.0.0.0:2377\n", "f:5:1: not YAML: found character that cannot start any token"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			if _, err := config.Parse([]byte(tt.in), "f"); err == nil || err.Error() != tt.want {

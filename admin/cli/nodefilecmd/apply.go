@@ -7,6 +7,7 @@ import (
 	"io"
 	"path/filepath"
 	"strconv"
+	"unicode/utf8"
 
 	dockercli "github.com/docker/cli/cli"
 	"github.com/docker/cli/cli/command"
@@ -82,10 +83,10 @@ func Patch(ctx context.Context, docker command.Cli, id, patch string) error {
 
 func readNodeFile(stdin io.Reader, name string) (string, error) {
 	text, err := readLimited(stdin, name, config.MaxSize)
-	if err == nil {
-		err = config.CheckText(name, text)
+	if text = plaintext.Normalize(text); err == nil && !utf8.Valid(text) { // JSON would silently replace the other bytes
+		err = fmt.Errorf("%s is not UTF-8; save the file as UTF-8", name)
 	}
-	return string(plaintext.Normalize(text)), err
+	return string(text), err
 }
 
 func readLimited(stdin io.Reader, name string, limit int64) ([]byte, error) {
