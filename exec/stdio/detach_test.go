@@ -25,10 +25,15 @@ func TestDetachable(t *testing.T) {
 		{"first key twice", keys, "a\x10\x10\x11b", "a\x10", true},
 		{"no detach keys", "", "a\x10\x11b", "a\x10\x11b", false},
 		{"one key", "q", "abq", "ab", true},
+		{"two of three keys", "abc", "abx", "abx", false},
 		{"overlapping keys", "aab", "aaab", "a", true},
 	}
 	for _, tt := range tests {
-		for name, wrap := range map[string]func(io.Reader) io.Reader{"whole": func(r io.Reader) io.Reader { return r }, "by byte": iotest.OneByteReader} {
+		for name, wrap := range map[string]func(io.Reader) io.Reader{
+			"whole":            func(r io.Reader) io.Reader { return r },
+			"by byte":          iotest.OneByteReader,
+			"first byte alone": func(r io.Reader) io.Reader { return io.MultiReader(io.LimitReader(r, 1), r) },
+		} {
 			t.Run(tt.name+" "+name, func(t *testing.T) {
 				got, err := io.ReadAll(stdio.Detachable(wrap(bytes.NewReader([]byte(tt.in))), []byte(tt.keys)))
 				if string(got) != tt.want || errors.Is(err, stdio.ErrDetached) != tt.detached {
