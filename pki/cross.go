@@ -44,6 +44,25 @@ func CheckSuccessor(certPEM []byte, old *x509.Certificate, now time.Time) (*x509
 	return r.Cert, nil
 }
 
+// CheckIssuing returns an error unless nodes would accept the certificates that the root issues. A name constraint, for
+// example, prevents that.
+func (r *Root) CheckIssuing(now time.Time) error {
+	for _, role := range []string{Manager, Worker} {
+		certPEM, _, err := r.Enroll(Node{ID: "test", Cluster: "test", Role: role}, now, DefaultExpiry)
+		if err != nil {
+			return err
+		}
+		chain, err := ParseChain(certPEM)
+		if err == nil {
+			_, err = Verify(chain, []*x509.Certificate{r.Cert}, now)
+		}
+		if err != nil {
+			return fmt.Errorf("this CA cannot issue the certificate of a node: use one without constraints on names and key usage: %w", err)
+		}
+	}
+	return nil
+}
+
 // CrossSign returns another root's key signed by this root, in PEM. With it,
 // certificates of the other root are valid under this one.
 func (r *Root) CrossSign(other *x509.Certificate, now time.Time) ([]byte, error) {

@@ -1,7 +1,10 @@
 package engine_test
 
 import (
+	"crypto/rand"
+	"crypto/x509"
 	"encoding/json"
+	"encoding/pem"
 	"strconv"
 	"strings"
 	"testing"
@@ -125,5 +128,31 @@ func TestSwarm_IsUpdatedWithoutItsName(t *testing.T) {
 	status, _, answer := m.call(t, "POST", "/swarm/update?version="+version, `{"Raft":{"SnapshotInterval":5000},"CAConfig":{"NodeCertExpiry":7776000000000000}}`)
 	if c := m.store.Snapshot().Cluster(); status != 200 || c.Spec.Name != "default" || c.Spec.Raft.SnapshotInterval != 5000 {
 		t.Errorf("%d %s: %+v", status, answer, c.Spec)
+	}
+}
+
+func TestSwarm_RefusesARootWhoseCertificatesNoNodeWouldAccept(t *testing.T) {
+	m := initialised(t)
+	for name, constrain := range map[string]func(*x509.Certificate){
+		"permitted names": func(c *x509.Certificate) { c.PermittedDNSDomains = []string{"corp.example"} },
+		"excluded name":   func(c *x509.Certificate) { c.ExcludedDNSDomains = []string{pki.Worker} },
+		"permitted URIs":  func(c *x509.Certificate) { c.PermittedURIDomains = []string{"corp.example"} },
+		"only servers":    func(c *x509.Certificate) { c.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth} },
+	} {
+		root, keyPEM := authority(t, time.Now())
+		key, err := pki.ParseKey([]byte(keyPEM))
+		if err != nil {
+			t.Fatal(err)
+		}
+		constrain(root.Cert)
+		der, err := x509.CreateCertificate(rand.Reader, root.Cert, root.Cert, key.Public(), key)
+		if err != nil {
+			t.Fatal(err)
+		}
+		cert := string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}))
+		status, text := updateCA(t, m, func(c *swarm.CAConfig) { c.SigningCACert, c.SigningCAKey = cert, keyPEM })
+		if status != 400 || !strings.Contains(text, "cannot issue the certificate of a node") {
+			t.Errorf("%s: %d %s", name, status, text)
+		}
 	}
 }

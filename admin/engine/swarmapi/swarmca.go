@@ -58,7 +58,11 @@ func (a *ClusterAPI) checkRoot(ctx context.Context, c *object.Cluster, now *swar
 		return httpapi.Invalid("%w", err)
 	}
 	if now.SigningCAKey != "" {
-		if _, err := pki.ParseRoot([]byte(now.SigningCACert), []byte(now.SigningCAKey)); err != nil {
+		root, err := pki.ParseRoot([]byte(now.SigningCACert), []byte(now.SigningCAKey))
+		if err == nil {
+			err = root.CheckIssuing(time.Now())
+		}
+		if err != nil {
 			return httpapi.Invalid("%w", err)
 		}
 		return nil

@@ -39,7 +39,7 @@ func TestRotation_AsksANodeWhoseRenewalOvertookIt(t *testing.T) {
 		tx.Update(n)
 	})
 	take(before, step{do: issue})
-	take(s.Snapshot(), plan(s.Snapshot(), now, batch))
+	take(s.Snapshot(), plan(s.Snapshot(), now, batch, false))
 	if n, _ := s.Snapshot().Nodes.Get("n"); n.Renew <= n.Generation {
 		t.Errorf("a certificate of generation %d is to be renewed below %d", n.Generation, n.Renew)
 	}

@@ -41,6 +41,7 @@ const (
 	begin  action = "begin"
 	issue  action = "issue"
 	ask    action = "ask"
+	extend action = "extend" // the wait for new certificates
 	finish action = "finish"
 	forget action = "forget" // retired roots
 )
@@ -58,8 +59,8 @@ type renewalBatch struct {
 	pause time.Duration
 }
 
-// plan returns the next step.
-func plan(snap *store.Snapshot, now time.Time, r renewalBatch) step {
+// plan returns the next step. externalFails is set if the last request to the external CA has failed.
+func plan(snap *store.Snapshot, now time.Time, r renewalBatch, externalFails bool) step {
 	c := snap.Cluster()
 	if c == nil {
 		return step{}
@@ -79,6 +80,12 @@ func plan(snap *store.Snapshot, now time.Time, r renewalBatch) step {
 			return step{do: issue, nodes: behind}
 		}
 		return step{next: deadline}
+	}
+	// A node that is left behind loses its session until it has renewed. So only a fault of its own may leave it behind,
+	// and not one of the new CA.
+	cannotIssue := externalFails && len(rot.Key) == 0
+	if len(behind) > 0 && late && (cannotIssue || !carotation.QuorumRenewed(rot.Cert, snap.Nodes.All())) {
+		return step{do: extend, nodes: behind}
 	}
 	if len(behind) == 0 || late {
 		return step{do: finish, nodes: behind}
@@ -138,6 +145,8 @@ func apply(tx *store.Tx, s step, now time.Time, r renewalBatch) error {
 			n.Renew = rot.Renew
 			tx.Update(n)
 		}
+	case extend:
+		rot.Deadline = now.Add(issueGrace).UnixNano()
 	case finish:
 		if err := succeed(c, tx.Base(), now); err != nil {
 			return err

@@ -23,7 +23,7 @@ func (c *CA) Run(ctx context.Context) error {
 	for {
 		ch := c.cfg.Store.Since(0)
 		now := time.Now()
-		s := plan(ch.Snapshot, now, batch)
+		s := plan(ch.Snapshot, now, batch, c.Problem() != "")
 		tx, err := c.prepare(ctx, ch.Snapshot, s, now, batch)
 		if err != nil {
 			c.cfg.Logger.WarnContext(ctx, "could not rotate the root CA", "step", s.do, "err", err)
@@ -149,6 +149,8 @@ func (c *CA) logStep(ctx context.Context, s step) {
 		c.cfg.Logger.InfoContext(ctx, "nodes trust the new root CA", "behind", names(s.nodes))
 	case ask:
 		c.cfg.Logger.InfoContext(ctx, "asked nodes to renew their certificates", "count", len(s.nodes))
+	case extend:
+		c.cfg.Logger.WarnContext(ctx, "the rotation of the root CA is still waiting for new certificates", "behind", names(s.nodes))
 	case finish:
 		c.cfg.Logger.InfoContext(ctx, "rotated the root CA", "behind", names(s.nodes))
 	default:

@@ -135,11 +135,13 @@ func (d *Dialer) connect(ctx context.Context, id *Identity, in *links, proto, to
 }
 
 // Identify returns the manager of this swarm that listens at addr. It only completes the
-// handshake.
+// handshake. It accepts the same managers as Raft, because they must find each other to elect a leader.
 func (i *Identity) Identify(ctx context.Context, addr string) (pki.Node, error) {
 	own := newLinks()
 	defer own.closeAll()
-	conn, err := shake(ctx, new(net.Dialer).DialContext, own, addr, i.clientTLS(protoH2, ""))
+	cfg := i.clientTLS(protoH2, "")
+	cfg.VerifyConnection = func(cs tls.ConnectionState) error { return i.verifyServer(cs.PeerCertificates, protoRaft, "") }
+	conn, err := shake(ctx, new(net.Dialer).DialContext, own, addr, cfg)
 	if err != nil {
 		return pki.Node{}, fmt.Errorf("dial %s: %w", addr, err)
 	}

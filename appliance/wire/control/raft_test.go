@@ -1,6 +1,7 @@
 package control_test
 
 import (
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"io"
@@ -16,6 +17,7 @@ import (
 
 	"skep/appliance/wire"
 	"skep/appliance/wire/control"
+	"skep/appliance/wire/control/controltest"
 	"skep/pki"
 )
 
@@ -175,5 +177,20 @@ func TestLayer_RefusesInWords(t *testing.T) {
 	_ = m.layers[0].Close()
 	if err := dial("m2"); !errors.Is(err, net.ErrClosed) {
 		t.Errorf("closed layer: got %v", err)
+	}
+}
+
+func TestRule_AManagerOfAFormerRootIsFoundAtANewAddress(t *testing.T) {
+	w := newWorld(t)
+	rotated := *controltest.NewSwarm(t, "swarm").Manager(t, "m2", 1)
+	if _, err := rotated.Identify(t.Context(), w.peer.Addr); err == nil {
+		t.Error("a stranger counts as a manager")
+	}
+	rotated.Recognise = func(chain []*x509.Certificate) (pki.Node, bool) {
+		n, err := pki.Subject(chain[0])
+		return n, err == nil
+	}
+	if n, err := rotated.Identify(t.Context(), w.peer.Addr); err != nil || n.ID != "m1" {
+		t.Errorf("got %q, %v", n.ID, err)
 	}
 }
