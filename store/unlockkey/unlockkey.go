@@ -124,15 +124,22 @@ func NeedOldKey(s *store.Snapshot) []*object.Node {
 
 // OpensMajority reports whether the managers that do not need an old key can form a quorum.
 func OpensMajority(s *store.Snapshot) bool {
-	var members, closed int
+	var members, closed, closedButReachable int
 	need := NeedOldKey(s)
 	for n := range s.Managers() {
-		if isMember := n.ManagerStatus != nil && n.ManagerStatus.Reachability != ""; isMember {
-			members++
-			if slices.Contains(need, n) {
-				closed++
+		if isMember := n.ManagerStatus != nil && n.ManagerStatus.Reachability != ""; !isMember {
+			continue
+		}
+		members++
+		if slices.Contains(need, n) {
+			closed++
+			if n.ManagerStatus.Reachability != swarm.ReachabilityUnreachable {
+				closedButReachable++
 			}
 		}
 	}
-	return closed == 0 || members-closed > members/2
+	// Of an even number of managers one has no vote, so half of them can be a quorum. They are if they have recorded
+	// that the other half is unreachable.
+	isVotingHalf := 2*closed == members && closedButReachable == 0
+	return 2*closed < members || isVotingHalf
 }

@@ -16,6 +16,7 @@ import (
 	"maps"
 	"runtime"
 	"runtime/debug"
+	"runtime/metrics"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -116,13 +117,20 @@ func watchClock(t *testing.T, advanced *atomic.Bool) (stop func()) {
 	ctx, stop := context.WithCancel(t.Context())
 	go func() {
 		for pace.Pause(ctx, 15*time.Second) == nil {
-			if !advanced.Swap(false) {
+			if !advanced.Swap(false) && !hasWork() {
 				debug.SetTraceback("all")
 				panic("simulated time stands still in " + t.Name())
 			}
 		}
 	}()
 	return stop
+}
+
+// hasWork reports whether a goroutine besides the caller can run. On a busy machine it may wait long for a processor.
+func hasWork() bool {
+	counts := []metrics.Sample{{Name: "/sched/goroutines/runnable:goroutines"}, {Name: "/sched/goroutines/running:goroutines"}}
+	metrics.Read(counts)
+	return counts[0].Value.Uint64()+counts[1].Value.Uint64() > 1
 }
 
 // summary counts the seeds whose fault struck during the rotation, and the failures.
