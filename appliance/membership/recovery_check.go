@@ -223,7 +223,7 @@ func (r *Recovery) Advice() string {
 	case r.Unknown != "":
 		return fmt.Sprintf("manager %s "+mayBeNewer+": follow 'skep status' there", r.Unknown)
 	}
-	return "if most managers are gone permanently, continue with this one alone: skep swarm init --force-new-cluster"
+	return "unlock all other managers that still exist; if most are gone permanently, continue with this one alone: skep swarm init --force-new-cluster"
 }
 
 // recoveryAdvice returns the advice as a line to append to an error.

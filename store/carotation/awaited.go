@@ -32,7 +32,7 @@ func Awaited(c *object.Cluster, nodes iter.Seq[*object.Node]) (awaited []*object
 	var managers int
 	var absentManagers []*object.Node
 	for n := range nodes {
-		isManager := inRaft(n)
+		isManager := InRaft(n)
 		if isManager {
 			managers++
 		}
@@ -63,22 +63,8 @@ func AllRenewed(root []byte, nodes iter.Seq[*object.Node]) bool {
 	return true
 }
 
-// QuorumRenewed reports whether the managers with a certificate of this root are a majority.
-func QuorumRenewed(root []byte, nodes iter.Seq[*object.Node]) bool {
-	key := publicKey(root)
-	var managers, behind int
-	for n := range nodes {
-		if inRaft(n) {
-			managers++
-			if !bytes.Equal(n.Description.TLSInfo.CertIssuerPublicKey, key) {
-				behind++
-			}
-		}
-	}
-	return behind == 0 || managers-behind > managers/2
-}
-
-func inRaft(n *object.Node) bool { return n.ManagerStatus != nil && n.ManagerStatus.Reachability != "" }
+// InRaft reports whether a node is a member of Raft.
+func InRaft(n *object.Node) bool { return n.ManagerStatus != nil && n.ManagerStatus.Reachability != "" }
 
 // reachable reports whether a node can be expected to follow. That includes nodes whose
 // state a new leader does not know yet, if they ever had a session.

@@ -25,7 +25,8 @@ func TestRule_ARotationDoesNotTimeOutWhileRenewalsFail(t *testing.T) {
 	}{
 		"nobody has renewed":               {0, false, extend},
 		"only the leader has renewed":      {1, false, extend},
-		"a majority has renewed":           {2, false, finish},
+		"a running manager is behind":      {2, false, extend},
+		"a worker is behind":               {3, false, finish},
 		"the CA has failed for the worker": {3, true, extend},
 		"the CA has failed afterwards":     {4, true, finish},
 	} {

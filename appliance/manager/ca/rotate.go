@@ -81,10 +81,10 @@ func plan(snap *store.Snapshot, now time.Time, r renewalBatch, externalFails boo
 		}
 		return step{next: deadline}
 	}
-	// A node that is left behind loses its session until it has renewed. So only a fault of its own may leave it behind,
-	// and not one of the new CA.
+	// A node that is left behind loses its session until it has renewed, and all nodes lose theirs if it is the leader.
+	// So the wait ends only for workers, and only if the fault is their own.
 	cannotIssue := externalFails && len(rot.Key) == 0
-	if len(behind) > 0 && late && (cannotIssue || !carotation.QuorumRenewed(rot.Cert, snap.Nodes.All())) {
+	if len(behind) > 0 && late && (cannotIssue || slices.ContainsFunc(behind, carotation.InRaft)) {
 		return step{do: extend, nodes: behind}
 	}
 	if len(behind) == 0 || late {
