@@ -94,7 +94,7 @@ func routeDefinitions(t *testing.T) map[string][]string {
 	sources := serverSources(t)
 	named := namedValues(sources)
 	// These name routes too: to call them, to pass them on, or to serve them in a pool, to managers, while locked or for repairs.
-	others := regexp.MustCompile(`^admin/(cli|mux|engine/(poolapi|remote|locked))|^appliance/(wire|logstream|membership|locked|users/access_(admit|caretaker))`)
+	others := regexp.MustCompile(`^admin/(cli|mux|engine/(poolapi|remote|locked|stackapi/send))|^appliance/(wire|logstream|membership|locked|users/access_(admit|caretaker))`)
 	files := map[string][]string{}
 	for _, path := range slices.Sorted(maps.Keys(sources)) {
 		for node := range ast.Preorder(sources[path]) {

@@ -169,7 +169,7 @@ func (a *API) decodeChange(r *http.Request, cause pipeline.Cause) (*pipeline.Cha
 	if err != nil {
 		return nil, err
 	}
-	return &pipeline.Change{Cause: cause, State: s, Spec: &spec, Auth: auth, Lookup: imageLookup(r)}, nil
+	return &pipeline.Change{Cause: cause, State: s, Spec: &spec, Auth: auth}, nil
 }
 
 func (a *API) createService(w http.ResponseWriter, r *http.Request) error {
@@ -177,6 +177,7 @@ func (a *API) createService(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
+	c.Lookup = imageLookup(r)
 	if c.Spec.Name == "" {
 		c.Spec.Name = unusedName(c.State)
 	}
@@ -204,6 +205,7 @@ func (a *API) updateService(w http.ResponseWriter, r *http.Request) error {
 	if c.Version, err = objectVersion(r, "service"); err != nil {
 		return err
 	}
+	c.Lookup = imageLookup(r)
 	rollback := httpapi.Param(r, "rollback")
 	if rollback != "" && rollback != "previous" && rollback != "none" {
 		return httpapi.Invalid("unrecognized rollback option %s", rollback)
