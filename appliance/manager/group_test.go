@@ -100,7 +100,7 @@ func (m *machine) told(_ context.Context, s wire.Swarm) error {
 	snap := m.world.store.Snapshot()
 	n, _ := snap.Nodes.Get(m.name)
 	n = n.Clone().(*object.Node)
-	n.CertRole, n.Generation = s.Role, snap.Index+1
+	n.CertRole, n.Generation, n.KeyHash = s.Role, snap.Index+1, []byte(m.name)
 	tx := store.Begin(snap)
 	tx.Update(n)
 	if _, err := m.world.store.Propose(m.world.t.Context(), tx); err != nil {
