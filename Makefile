@@ -91,7 +91,7 @@ test-migrate: build ## a swarm of Debian's dockerd moves to real nodes, back, an
 test-projects: $(if $(SKEP_BINARY),,build) ## each Compose project in the folder PROJECTS is deployed, changed and drained on real nodes
 	.ci/test-projects
 
-test-upgrades: build ## every released version: its stored state, its commands' output, and swarms with its nodes
+test-upgrades: build ## every release's stored state, and the last release's scripts and nodes
 	.ci/test-upgrades
 
 test-declarative: build ## Ansible and OpenTofu drive a real node: their second run must change nothing

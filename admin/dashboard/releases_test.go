@@ -5,13 +5,11 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/chromedp/chromedp"
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/appliance/e2e/nodetest"
 	"skep/store"
 	"skep/store/custody"
-	"skep/store/needs"
 	"skep/store/object"
 )
 
@@ -100,33 +98,4 @@ func openDashboard(t *testing.T, skep *nodetest.CLI) *browser {
 	}
 	t.Cleanup(func() { _ = gateway.Wait() }) // killed with the test's context
 	return newBrowser(t, strings.TrimSpace(must(out.ReadString('\n'))))
-}
-
-func TestCommand_DeploysToANodeWithoutReleases(t *testing.T) {
-	t.Parallel()
-	needs.Long(t)
-	needs.Root(t)
-	needs.Program(t, "chromium")
-	n := nodetest.New(t, nodetest.Released(t, "b7c84e69"), "older", nodetest.File)
-	n.Start(t)
-	defer n.Stop(t)
-	skep := n.CLI(t, nodetest.Binary(t))
-	_, _ = skep.Try("swarm", "init") // unless the node file has founded one
-	b := openDashboard(t, skep)
-	const file = "services: {web: {image: skep/hello, configs: [c]}}\nconfigs: {c: {content: text}}"
-	b.deployText("old", file)
-	b.see(".heading", "1/1")
-
-	b.do(chromedp.Reload())
-	b.press("button", "Deploy again")
-	b.fill("[name=compose]", strings.Replace(file, "configs: [c]", "configs: [c], deploy: {replicas: 3}", 1))
-	b.press("button", "Preview")
-	b.see(".change", "1 → 3")
-	skep.Run("service", "scale", "-d", "old_web=2")
-	b.press(".primary", "Deploy")
-	b.see(".failure", "changed since the preview")
-	b.press("button", "Preview")
-	b.see(".change", "2 → 3")
-	b.press(".primary", "Deploy")
-	b.see(".heading", "3/3")
 }

@@ -21,8 +21,7 @@ func TestLevelOf_ReadsRealPrograms(t *testing.T) {
 		want          uint
 	}{
 		{program: nodeBinary(t), pack: microcode + `echo >init; zstd -q --fast "$1" -o init.zst`, want: uint(object.CurrentFormat)},
-		{program: nodetest.Released(t, "af6d227d"), pack: `cp "$1" init`, want: 5},
-		{program: nodetest.Released(t, "b7c84e69"), pack: microcode + `cp "$1" init`, want: 4},
+		{program: nodetest.Released(t, nodetest.PreviousRelease), pack: `cp "$1" init`, want: 6},
 	} {
 		pack := exec.CommandContext(t.Context(), "sh", "-ec", tt.pack+`; ls | cpio --quiet -oH newc | zstd -q --fast`, "sh", tt.program)
 		pack.Dir = t.TempDir()

@@ -9,8 +9,6 @@ import (
 	"os/exec"
 	"path"
 	"path/filepath"
-	"regexp"
-	"slices"
 	"strings"
 	"testing"
 
@@ -24,8 +22,8 @@ import (
 const scriptDifferences = "testdata/released/scripts.txt"
 
 // TestReleasedScripts runs the last release's own scripts against today's binary. Without -all-releases it runs only
-// those that no test of today covers line by line. It then also leaves out the scripts that .ci/nightly-only lists, and
-// those for which it would have to build a further release.
+// those that no test of today covers line by line, and that .ci/nightly-only does not list. It never runs those that
+// start nodes of a still earlier release, which are refused.
 func TestReleasedScripts(t *testing.T) {
 	t.Parallel()
 	binary, docker := nodeBinary(t), dockerCLI(t)
@@ -43,7 +41,7 @@ func TestReleasedScripts(t *testing.T) {
 		for name, text := range released {
 			today, _ := os.ReadFile(filepath.Join("testdata", name)) // a script that was deleted covers nothing
 			isSlow := strings.Contains(slow, "Scripts/"+strings.TrimSuffix(path.Base(name), ".txtar")+"\n")
-			isLeftOut := !*allReleases && (isSlow || hasAllLines(string(today), text) || startsOtherRelease(text, string(today)))
+			isLeftOut := strings.Contains(text, "\nreleased ") || !*allReleases && (isSlow || hasAllLines(string(today), text))
 			if path.Dir(name) != group || isLeftOut {
 				continue
 			}
@@ -84,15 +82,6 @@ func releasedScripts(t *testing.T) map[string]string {
 			scripts[strings.TrimPrefix(header.Name, "testdata/")] = string(text)
 		}
 	}
-}
-
-var releasedCommand = regexp.MustCompile(`(?m)^released \w+ `)
-
-// startsOtherRelease reports whether a released script starts nodes of a release that today's script does not start.
-func startsOtherRelease(released, today string) bool {
-	return slices.ContainsFunc(releasedCommand.FindAllString(released, -1), func(command string) bool {
-		return !strings.Contains(today, command)
-	})
 }
 
 // hasAllLines reports whether text has the lines of part in the same order, apart from comments.

@@ -18,10 +18,10 @@ import (
 
 var (
 	update      = flag.Bool("update", false, "write what the binary under test tells of the stored states")
-	allReleases = flag.Bool("all-releases", false, "also run the long tests of upgrades, which build every released version")
+	allReleases = flag.Bool("all-releases", false, "also run the long tests of upgrades, which build the last two releases")
 )
 
-// TestUpgradeScripts has the scripts of older releases that CI has no time for.
+// TestUpgradeScripts has the scripts with released versions that CI has no time for.
 func TestUpgradeScripts(t *testing.T) {
 	t.Parallel()
 	needAllReleases(t)

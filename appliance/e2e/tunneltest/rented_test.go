@@ -123,10 +123,4 @@ func TestDetour_EndsWhenTheAdvertisedAddressAnswersAgain(t *testing.T) {
 	w1.Shell(t, "ip route del unreachable "+r.manager.Addr.String()+"; ip route add 10.99.0.0/16 via 10.0.0.1") // a new route is reported at once
 	r.await(w1.Addr.String(), seenAt)
 	r.manager.AwaitWell(t)
-
-	t.Log("release 1.0.0 reads a keystore with both addresses")
-	w1.Stop(t)
-	w1.SetBinary(nodetest.Released(t, "af6d227d"))
-	w1.Start(t)
-	r.await("skep.format:5", func() string { return r.skep("node inspect -f {{.Description.Engine.Labels}} w1") })
 }

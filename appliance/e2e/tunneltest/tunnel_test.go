@@ -212,31 +212,3 @@ func TestForwardedManager_IsFoundAtItsNewAddress(t *testing.T) {
 	r.awaitCheck(`w1 +m1 +direct, ` + home.Addr.String())
 	r.manager.AwaitWell(t)
 }
-
-func TestOlderNodes_AreToldWhatToDo(t *testing.T) {
-	t.Parallel()
-	r := newRig(t)
-	r.found("")
-	old := r.Add(t, "w1", "")
-	old.SetBinary(nodetest.Released(t, "b7c84e69")) // the last release without WireGuard
-	old.Start(t)
-	join := []string{"swarm", "join", "--token", strings.TrimSpace(r.skep("swarm join-token -q worker")), r.manager.Addr.String()}
-	if out, err := old.CLI(t, r.binary).Try(join...); err == nil || !strings.Contains(out, "update Skep on this node, or turn WireGuard off") {
-		t.Fatalf("an older node gets %v: %s", err, out)
-	}
-	r.skep("swarm update --wireguard=false")
-	old.CLI(t, r.binary).Run(join...)
-	out, err := r.manager.CLI(t, r.binary).Try("swarm", "update", "--wireguard")
-	if err == nil || !strings.Contains(out, "w1 needs a newer version") {
-		t.Fatalf("beside an older node the change gets %v: %s", err, out)
-	}
-	old.Upgrade(t)
-	r.await("WireGuard is on", func() string {
-		out, _ = r.manager.CLI(t, r.binary).Try("swarm", "update", "--wireguard")
-		return out
-	})
-	r.awaitCheck(`m1 +w1 +direct`)
-
-	r.skep("node rm --force w1")
-	r.awaitCheck("no other node")
-}

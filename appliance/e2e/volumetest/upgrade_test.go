@@ -37,22 +37,14 @@ type upgrade struct {
 func TestUpgrade_LosesNoRequestAndNoWrite(t *testing.T) {
 	managersFirst := []string{"mgr1", "mgr2", "mgr3", "w1", "w2"}
 	workersFirst := []string{"w2", "w1", "mgr3", "mgr2", "mgr1"}
-	for name, tt := range map[string]struct {
-		from  string
-		order []string
-	}{
-		"managers first":                    {from: nodetest.PreviousRelease, order: managersFirst},
-		"workers first":                     {from: nodetest.PreviousRelease, order: workersFirst},
-		"managers first from a lower level": {from: nodetest.LowerLevelRelease, order: managersFirst},
-		"workers first from a lower level":  {from: nodetest.LowerLevelRelease, order: workersFirst},
-	} {
+	for name, order := range map[string][]string{"managers first": managersFirst, "workers first": workersFirst} {
 		t.Run(name, func(t *testing.T) {
-			u := newUpgrade(t, tt.from)
+			u := newUpgrade(t, nodetest.PreviousRelease)
 			tasks := u.tasks()
 			stopWrites, stopVisits := u.writeWithoutFailure(), u.visitWithoutFailure()
 			u.binary = nodetest.Binary(t)
 			u.SetBinary(u.binary)
-			for _, name := range tt.order {
+			for _, name := range order {
 				t.Logf("upgrading %s", name)
 				u.node(name).Upgrade(t)
 				u.awaitRecovery()
