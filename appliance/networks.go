@@ -55,6 +55,7 @@ func (p *netStack) OpenGossip(context.Context) error {
 	})
 	p.Gossip = gossip.New(gossip.Config{
 		Version: Version,
+		Seen:    func(node string) { p.cfg.Membership.CheckVersionOf(node) },
 		Tunnel:  tunnelOf(p.cfg.Dir),
 		Changed: func(node string, alive bool) {
 			p.cfg.Membership.Suspect(node, !alive)

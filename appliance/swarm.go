@@ -79,6 +79,7 @@ func (n *node) membershipParts() membership.Parts {
 		SendImages: sendImages(n.images.store),  // tells the leader which images this node has
 		// Gossip receives the swarm's members and the gossip keys whenever they change.
 		Gossip:    func(m membership.Gossip) { n.network.Gossip.Set(gossipAs(m)) },
+		VersionOf: func(node string) string { return n.network.Gossip.VersionOf(node) },
 		Routes:    n.controlRoutes(),
 		Rekey:     n.newKeyRotation().Run, // follows changes of the autolock key
 		Committed: n.recorder.Committed,   // metric: the duration of a Raft commit

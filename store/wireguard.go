@@ -2,7 +2,6 @@ package store
 
 import (
 	"cmp"
-	"fmt"
 	"net/netip"
 	"strings"
 
@@ -41,15 +40,6 @@ func tunnelAddr(n *object.Node) netip.Addr {
 	return tunnel.Address(n.Slot)
 }
 
-// AdmitsVersion returns an error if a node's program cannot be part of the swarm, even as a worker.
-func (s *Snapshot) AdmitsVersion(level object.Format) error {
-	if s.WireGuard() && level < object.WireGuardFormat {
-		return fmt.Errorf("this swarm uses WireGuard between its nodes, but this node's version of Skep does not support it: "+
-			"update Skep on this node, or turn WireGuard off on a manager with '%s'", "skep swarm update --wireguard=false")
-	}
-	return nil
-}
-
 // SetWireGuard turns WireGuard on or off for the whole swarm. It refuses if a node could not follow the change, and
 // would be cut off from the others.
 func (tx *Tx) SetWireGuard(on bool) error {
@@ -75,15 +65,12 @@ func (tx *Tx) SetWireGuard(on bool) error {
 	}
 	var unfit []string
 	for n := range tx.base.Nodes.All() {
-		name := cmp.Or(n.Description.Hostname, n.ID)
-		if object.FormatOf(&n.Description) < object.WireGuardFormat {
-			unfit = append(unfit, name+" needs a newer version of Skep")
-		} else if tx.base.BeyondMesh(n.ID) {
-			unfit = append(unfit, name+" is beyond the 1,023 nodes that the tunnel has addresses for")
+		if tx.base.BeyondMesh(n.ID) {
+			unfit = append(unfit, cmp.Or(n.Description.Hostname, n.ID)+" is beyond the 1,023 nodes that the tunnel has addresses for")
 		}
 	}
 	if len(unfit) > 0 {
-		return errkind.Errorf(errdefs.ErrFailedPrecondition, "WireGuard would cut nodes off, so update or remove them first: %s", strings.Join(unfit[:min(len(unfit), 10)], ", "))
+		return errkind.Errorf(errdefs.ErrFailedPrecondition, "WireGuard would cut nodes off, so remove them first: %s", strings.Join(unfit[:min(len(unfit), 10)], ", "))
 	}
 	return tx.Require(object.WireGuardFormat)
 }

@@ -49,7 +49,10 @@ func newRoot(c Config, docker command.Cli) (*cobra.Command, *flags.ClientOptions
 			return fmt.Errorf("skep: unknown command: skep %s\n\nRun 'skep --help' for more information", args[0])
 		},
 		PersistentPreRunE: func(cmd *cobra.Command, _ []string) error {
-			return supported(cmd, docker)
+			if err := supported(cmd, docker); err != nil {
+				return err
+			}
+			return refuseOldServer(cmd, docker)
 		},
 	}
 	root.CompletionOptions.SetDefaultShellCompDirective(cobra.ShellCompDirectiveNoFileComp)

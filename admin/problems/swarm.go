@@ -174,9 +174,12 @@ func absent(f Facts, n swarm.Node) Problem {
 	p := New(NodeAbsent, name(n), "node", n.Status.State).WithReason(n.Status.Message).WithSince(f.StateSince[n.ID]).
 		OnNode(name(n)).
 		WithHint(absentHint(f, n))
-	switch {
+	switch version := n.Description.Engine.EngineVersion; {
 	case f.Machine.Rehearsal: // the node is still running in the real swarm, and needs nothing
 		return p.WithHint("")
+	case object.NodeReasonOf(n.Status) == object.NodeAway && object.IsTooOld(version):
+		p.Details = []string{fmt.Sprintf("it runs Skep %s, and must be upgraded to %s or later", version, object.OldestVersion)}
+		p.Hint = fmt.Sprintf("on %s: skep version  # upgrade Skep there; its containers keep running", name(n))
 	case Unconfirmed(n):
 		p.Details = []string{"the states of its tasks are unknown"}
 	case n.Status.State == swarm.NodeStateDown && object.NodeReasonOf(n.Status) == object.NodeNotRestored:

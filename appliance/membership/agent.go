@@ -16,6 +16,7 @@ import (
 	"skep/appliance/wire/control"
 	"skep/pki"
 	"skep/pki/identity"
+	"skep/store/object"
 	"skep/store/pace"
 	"skep/store/tunnel"
 )
@@ -56,7 +57,30 @@ func (s *clusterSession) dial(ctx context.Context) (net.Conn, error) {
 		return nil, err
 	}
 	s.link.set(conn, leader)
+	if err := s.refuseOldLeader(leader); err != nil {
+		return nil, err
+	}
 	return conn, nil
+}
+
+// CheckVersionOf is called when [Parts.VersionOf] knows another version of a node. It does not block.
+func (m *Membership) CheckVersionOf(node string) {
+	if s := m.session.Load(); s != nil {
+		_ = s.refuseOldLeader(node) // the node's status has the reason
+	}
+}
+
+// refuseOldLeader ends the session with a manager whose version is too old, and returns why. The session protocol does
+// not tell a manager's version, so the node learns it from gossip, soon after its first session has brought the keys.
+func (s *clusterSession) refuseOldLeader(manager string) error {
+	if s.parts.VersionOf == nil {
+		return nil
+	}
+	err := object.CheckVersion("the swarm's leader", s.parts.VersionOf(manager))
+	if err != nil && s.link.end(manager) {
+		s.problem.set(err)
+	}
+	return err
 }
 
 func (s *clusterSession) dialLeader(ctx context.Context) (conn net.Conn, leader string, err error) {

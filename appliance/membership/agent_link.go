@@ -29,6 +29,18 @@ func (l *agentLink) follow(leader func() string) {
 	}
 }
 
+// end closes the session with a manager, and reports whether there was one.
+func (l *agentLink) end(manager string) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.conn == nil || l.to != manager {
+		return false
+	}
+	_ = l.conn.Close()
+	l.conn = nil
+	return true
+}
+
 // remoteOf returns the address at which the session reaches a manager. It is invalid if there is none with that one.
 func (l *agentLink) remoteOf(manager string) netip.Addr {
 	l.mu.Lock()

@@ -73,6 +73,8 @@ type Parts struct {
 	// Gossip takes who is in the swarm whenever that changes; without a Node there is
 	// no swarm. It does not block.
 	Gossip func(Gossip)
+	// VersionOf returns the version of Skep that another node runs now, or "" if that is unknown. It may be nil.
+	VersionOf func(node string) string
 	// Routes are added to those of the control port.
 	Routes []control.Route
 	// Rekey makes the keystore follow the swarm's unlock key, while the node is a manager

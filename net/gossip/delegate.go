@@ -62,13 +62,23 @@ func (d *delegate) NotifyMerge(all []*memberlist.Node) error {
 func (d *delegate) NotifyJoin(n *memberlist.Node) {
 	d.noteBoot(n)
 	d.setAlive(n, true)
+	d.seen(n)
 }
 
 // NotifyLeave is called when a node has left or is declared dead.
 func (d *delegate) NotifyLeave(n *memberlist.Node) { d.setAlive(n, false) }
 
 // NotifyUpdate is called when a node has restarted before anybody noticed.
-func (d *delegate) NotifyUpdate(n *memberlist.Node) { d.noteBoot(n) }
+func (d *delegate) NotifyUpdate(n *memberlist.Node) {
+	d.noteBoot(n)
+	d.seen(n)
+}
+
+func (d *delegate) seen(n *memberlist.Node) {
+	if seen := d.gossip.cfg.Seen; seen != nil && n.Name != d.node {
+		seen(n.Name)
+	}
+}
 
 func (d *delegate) setAlive(n *memberlist.Node, alive bool) {
 	if n.Name != d.node && d.checkListed(n) == nil {

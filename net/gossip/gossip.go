@@ -47,6 +47,9 @@ const (
 type Config struct {
 	Port    uint16 // the default is Port
 	Version string // of this node's program
+	// Seen is called when a node has joined or restarted, and [Gossip.VersionOf] has its version. It must not block, and
+	// may be nil.
+	Seen func(node string)
 	// Tunnel has the sockets if the nodes' addresses are inside it.
 	Tunnel link.Tunnel
 	Logger *slog.Logger
@@ -127,6 +130,17 @@ func (g *Gossip) Peer(node string) (addr netip.Addr, version string) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return addr, g.versions[node]
+}
+
+// VersionOf returns the version of a node's program, or "" unless the node seems alive: a dead one may have been
+// upgraded since.
+func (g *Gossip) VersionOf(node string) string {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.suspected[node] {
+		return ""
+	}
+	return g.versions[node]
 }
 
 // Failure returns why the node does not gossip although it should, or "".

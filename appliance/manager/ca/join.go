@@ -82,7 +82,7 @@ func (c *CA) join(ctx context.Context, source netip.Addr, req *wire.JoinRequest,
 		return c.answer(c.again(ctx, snap, n, r))
 	}
 	n := newNode(source, req, role, r)
-	if err = checkLevel(snap, n); err != nil {
+	if err = checkVersion(snap, n, req.Version); err != nil {
 		return nil, err
 	}
 	if role == swarm.NodeRoleManager && snap.WireGuard() && tunnel.Hidden(req.Addr, n.Status.Addr) {

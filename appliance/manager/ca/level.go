@@ -28,10 +28,11 @@ func describeLevel(d *swarm.NodeDescription, version string) {
 	}
 }
 
-// checkLevel rejects a new node whose version is too old for the swarm. Its error is of a
-// kind after which earlier versions do not try again.
-func checkLevel(snap *store.Snapshot, n *object.Node) error {
-	if err := snap.AdmitsVersion(object.FormatOf(&n.Description)); err != nil {
+// checkVersion rejects a new node whose version is too old for the swarm. joinVersion is that of its request. The
+// error is of a kind after which the node does not try again.
+func checkVersion(snap *store.Snapshot, n *object.Node, joinVersion string) error {
+	version, _, _ := strings.Cut(joinVersion, levelMark)
+	if err := object.CheckVersion("this node", version[:min(len(version), longest)]); err != nil {
 		return errkind.Errorf(errdefs.ErrInvalidArgument, "%v", err)
 	}
 	if n.Spec.Role != swarm.NodeRoleManager {

@@ -38,3 +38,12 @@ func TestJoin_RefusesAManagerBelowTheFormatLevel(t *testing.T) {
 		t.Errorf("a manager of this version: %v", err)
 	}
 }
+
+func TestJoin_RefusesAVersionThatIsTooOld(t *testing.T) {
+	s := newRealm(t, ca.Config{})
+	csr, _ := newCSR(t)
+	_, err := s.ca.Join(t.Context(), somewhere, &wire.JoinRequest{Token: s.cluster().JoinTokens.Worker, CSR: csr, Hostname: "h1", Version: ca.JoinVersion("1.1.0")})
+	if !errdefs.IsInvalidArgument(err) || !strings.Contains(err.Error(), "this node runs Skep 1.1.0, and must be upgraded") {
+		t.Errorf("got %v", err)
+	}
+}

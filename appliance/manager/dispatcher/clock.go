@@ -42,8 +42,19 @@ type clock struct {
 	suspected time.Time
 	// witnessed is when the node's keeper last answered that its containers run.
 	witnessed time.Time
+	// refused is when the node was last refused because of its version.
+	refused time.Time
 	// away: the node was reported as away.
 	away bool
+}
+
+// held returns until when the node's containers are taken to run, although it has no session.
+func (c *clock) held() time.Time {
+	held := c.witnessed.Add(witnessTime)
+	if retried := c.refused.Add(refusedTime); retried.After(held) {
+		return retried
+	}
+	return held
 }
 
 // down returns the time at which the node is down if no further message comes.
@@ -215,7 +226,7 @@ func (t *term) expire(now time.Time) (next time.Time) {
 		}
 		if at := c.down(t.suspects.is(node), period); at.After(now) {
 			next = loop.Earliest(next, at)
-		} else if held := c.witnessed.Add(witnessTime); held.After(now) {
+		} else if held := c.held(); held.After(now) {
 			t.markAway(node, c)
 			next = loop.Earliest(next, held)
 		} else {

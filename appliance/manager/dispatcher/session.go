@@ -167,7 +167,9 @@ func (t *term) begin(s *session) error {
 		t.logRejected(s, m.Prune())
 		s.replica, s.instance = m.Hello.Replica, m.Hello.Instance
 		s.format = object.FormatOf(&m.Hello.Description)
-		err = t.register(s, time.Now())
+		if err = t.checkVersion(s.node, &m.Hello.Description, time.Now()); err == nil {
+			err = t.register(s, time.Now())
+		}
 	}
 	if err != nil {
 		_ = s.send(&wire.Message{Error: wire.Refuse(err)}) // the reason matters, also if the node is gone

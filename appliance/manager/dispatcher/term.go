@@ -78,9 +78,6 @@ func (t *term) register(s *session, now time.Time) error {
 	if _, ok := t.cfg.Store.Snapshot().Nodes.Get(s.node); !ok {
 		return errkind.Errorf(errdefs.ErrNotFound, "node %s not found", s.node)
 	}
-	if err := t.cfg.Store.Snapshot().AdmitsVersion(s.format); err != nil {
-		return errkind.Errorf(errdefs.ErrPermissionDenied, "%v", err)
-	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	select {

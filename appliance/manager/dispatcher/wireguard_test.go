@@ -1,7 +1,6 @@
 package dispatcher_test
 
 import (
-	"strings"
 	"testing"
 	"testing/synctest"
 
@@ -14,7 +13,7 @@ import (
 	"skep/store/tunnel"
 )
 
-func TestWireGuard_TakesOnlyANodesOwnKeyAndRefusesOlderNodes(t *testing.T) {
+func TestWireGuard_TakesOnlyANodesOwnKey(t *testing.T) {
 	run(t, func(t *testing.T, w *world) { //nolint:thelper // the body of the test
 		own, others := tunnel.PublicKey([32]byte{8}), tunnel.PublicKey([32]byte{16})
 		w.store.Write(t, func(tx *store.Tx) {
@@ -29,9 +28,6 @@ func TestWireGuard_TakesOnlyANodesOwnKeyAndRefusesOlderNodes(t *testing.T) {
 			n.ID = "other"
 			tx.Create(n)
 		})
-		if _, m := w.dial(); m.Error == nil || !strings.Contains(m.Error.Text, "update Skep on this node") {
-			t.Errorf("an older node gets %+v", m)
-		}
 		d := swarm.NodeDescription{Engine: swarm.EngineDescription{Labels: map[string]string{labelspec.Format: "5"}}}
 		a, _ := w.hello(&wire.Hello{Protocol: wire.Protocol, Description: d})
 		for _, key := range []string{own, others, others + "\n", "no key", ""} {
