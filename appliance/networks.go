@@ -45,13 +45,9 @@ func (n *node) newKeeperLink() *keeper.Link {
 // it leads the swarm, its manager is informed.
 func (p *netStack) OpenGossip(context.Context) error {
 	p.Suspects = presence.NewFilter(presence.FilterConfig{
-		Ask: presence.Asker{Port: gossip.Port, Tunnel: tunnelOf(p.cfg.Dir)}.Ask,
-		Question: func(node string) presence.Question {
-			addr, version := p.Gossip.Peer(node)
-			// Gossip carries no format level, so the releases without a keeper are named.
-			return presence.Question{Node: node, Addr: addr, NoKeeper: version == "88d7017" || version == "00189eb"}
-		},
-		Lost: p.Plane.Suspect,
+		Ask:      presence.Asker{Port: gossip.Port, Tunnel: tunnelOf(p.cfg.Dir)}.Ask,
+		Question: func(node string) presence.Question { return presence.Question{Node: node, Addr: p.Gossip.Addr(node)} },
+		Lost:     p.Plane.Suspect,
 	})
 	p.Gossip = gossip.New(gossip.Config{
 		Version: Version,

@@ -13,6 +13,7 @@ import (
 
 // command is a transaction as it is stored in the log.
 type command struct {
+	// V is the format level that the command needs. Earlier versions wrote 1 for their lowest level.
 	V    uint   `cbor:"v"`
 	Type string `cbor:"type"`
 	// Time is the proposer's, for CreatedAt and UpdatedAt.
@@ -22,10 +23,7 @@ type command struct {
 	Expects []expectation `cbor:"expects,omitempty"`
 }
 
-const (
-	commandVersion = 1
-	commandChange  = "change"
-)
+const commandChange = "change"
 
 type change struct {
 	Op   op          `cbor:"op"`
@@ -49,7 +47,7 @@ func parse(encoded []byte) (*command, error) {
 	if object.Format(c.V) > object.CurrentFormat {
 		return nil, &FatalError{errNewer(c.V)}
 	}
-	if c.V != commandVersion && !raised(c.V) || c.Type != commandChange {
+	if c.V == 0 || c.V == firstLevel || c.Type != commandChange {
 		return nil, &FatalError{fmt.Errorf("unknown command %q, version %d: it was written by a newer version of Skep", c.Type, c.V)}
 	}
 	return c, nil

@@ -20,6 +20,9 @@ type kind[T object.Object] struct {
 	conflict func(o, other T, name string) error
 	// grows is set if users create such objects, which a leader with a full disk refuses: see [Grows].
 	grows bool
+	// alwaysSaved is set for the kinds of the first release, which every saved snapshot has a section for. A new kind
+	// must not have it.
+	alwaysSaved bool
 }
 
 // anyKind is a [kind] of any type. Methods that take an object panic if it is of another kind.
@@ -33,8 +36,7 @@ type anyKind interface {
 	// checkName returns an error if the name of o conflicts with that of another object in s.
 	checkName(s *Snapshot, o object.Object) error
 	countsAsGrowth() bool
-	// optional reports whether the kind is above the base format level. A saved snapshot has no
-	// section for such a kind while it has no objects.
+	// optional reports whether a saved snapshot has no section for the kind while it has no objects.
 	optional() bool
 
 	// treeIn returns the tree of the kind's table in s, and setTree replaces that table.
@@ -102,11 +104,7 @@ func (k *definedKind[S, T]) checkName(s *Snapshot, o object.Object) error {
 
 func (k *definedKind[S, T]) countsAsGrowth() bool { return k.def.grows }
 
-func (k *definedKind[S, T]) optional() bool {
-	o := T(new(S))
-	k.def.id.search(o, "id") // the level of a kind is that of its ID field
-	return object.Needs(o) > object.BaseFormat
-}
+func (k *definedKind[S, T]) optional() bool { return !k.def.alwaysSaved }
 
 func (k *definedKind[S, T]) treeIn(s *Snapshot) *tree { return reveal((*k.def.table(s)).tree) }
 

@@ -17,16 +17,10 @@ func (tx *Tx) Needs() object.Format {
 	level := object.BaseFormat
 	for _, p := range tx.changes {
 		if p.op != opDelete {
-			level = max(level, object.Needs(tx.storedForm(p.object)))
+			level = max(level, object.Needs(p.object))
 		}
 	}
 	return level
-}
-
-// storedForm returns o as the transaction's command has it. A fact that has an older form never
-// raises the swarm's level.
-func (tx *Tx) storedForm(o object.Object) object.Object {
-	return object.StoredForm(o, tx.base.Cluster().Level())
 }
 
 // Require raises the swarm's format level in this transaction, if it is lower than level. The
@@ -51,14 +45,6 @@ func (tx *Tx) Require(level object.Format) error {
 	c.Format = level
 	tx.Update(c)
 	return nil
-}
-
-// Prefer raises the swarm's format level like [Tx.Require], unless a manager prevents that. It is
-// for a feature that works at a lower level too, and does more at this one.
-func (tx *Tx) Prefer(level object.Format) {
-	if tx.cluster() != nil && len(tx.base.Behind(level)) == 0 {
-		_ = tx.Require(level) // both causes of an error are ruled out
-	}
 }
 
 // Behind describes the managers that keep the swarm from a format level. One that is not ready
@@ -100,24 +86,30 @@ func (tx *Tx) cluster() *object.Cluster {
 	return tx.base.Cluster()
 }
 
-// version returns the version of the transaction's command, or an error if the swarm's level is
-// too low for it. Above the base the version is the level. A released program stops at an unknown
-// version, and says that a newer program wrote it.
+// raiseToBase gives [object.BaseFormat] to a swarm that an earlier version has left below it. Unlike [Tx.Require] it
+// waits for no manager: every version that may run with this one reads that level. Those versions write what the
+// stored level allows, so it must rise together with the first change that this program makes.
+func (tx *Tx) raiseToBase() {
+	c := tx.cluster()
+	if c == nil || c.Format >= object.BaseFormat {
+		return
+	}
+	if i, changes := tx.at[KeyOf(c)]; changes && tx.changes[i].op == opDelete {
+		return
+	}
+	c = object.Copy(c)
+	c.Format = object.BaseFormat
+	tx.Update(c)
+}
+
+// version returns the version of the transaction's command, which is the level that it needs, or an error if the
+// swarm's level is too low for it. A released program stops at an unknown version, and says that a newer one wrote it.
 func (tx *Tx) version() (uint, error) {
 	needs := tx.Needs()
-	if needs == object.BaseFormat {
-		return commandVersion, nil
-	}
 	if has := tx.cluster().Level(); needs > has {
 		return 0, errkind.Errorf(errdefs.ErrFailedPrecondition, "the change needs format level %d, and the swarm has level %d (the format level is the version of the swarm's stored state)", needs, has)
 	}
 	return uint(needs), nil
-}
-
-// raised reports whether the version of a command or saved snapshot is a level above the base
-// that this program has.
-func raised(version uint) bool {
-	return object.Format(version) > object.BaseFormat && object.Format(version) <= object.CurrentFormat
 }
 
 // errNewer is the error for data of a higher level than this program has.

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"reflect"
 	"testing"
-	"time"
 
 	"github.com/moby/moby/api/types/swarm"
 
@@ -14,7 +13,7 @@ import (
 
 var dbHome = []object.Home{{Service: "db", Slot: 1, Volumes: []string{"data"}}}
 
-// withOlderForms writes a home and a rebalanced task as released versions do.
+// withOlderForms writes a home and a rebalanced task as swarms below level 4 did.
 func withOlderForms(tx *store.Tx) {
 	n := nodeAt("n", swarm.NodeRoleWorker, swarm.NodeStateReady, true)
 	n.Spec.Labels = map[string]string{"own": "1", "skep.home.db.1": "data"}
@@ -49,35 +48,13 @@ func expectFieldsAfterRestore(t *testing.T, saved []byte) {
 	expectFields(t, restored.Snapshot())
 }
 
-func TestMigrate_BelowLevel4TheFieldsAreStoredAsReleasedVersionsDo(t *testing.T) {
-	s := swarmOfNodes(t, nodeAt("m", swarm.NodeRoleManager, swarm.NodeStateReady, true))
-	older, fields := store.Begin(s.Snapshot()), store.Begin(s.Snapshot())
-	withOlderForms(older)
-	withFields(fields)
-	want, _ := older.Encode(time.Time{})
-	if got, err := fields.Encode(time.Time{}); err != nil || !bytes.Equal(got, want) || fields.Needs() != object.BaseFormat {
-		t.Fatalf("the command differs from a released version's, and needs level %d: %v", fields.Needs(), err)
-	}
-	if err := applyTx(s, older); err != nil {
-		t.Fatal(err)
-	}
-	saved := save(t, s.Snapshot())
-	if bytes.Contains(saved, []byte("Homes")) || !bytes.Contains(saved, []byte("skep.home.db.1")) {
-		t.Error("a released version cannot read the snapshot")
-	}
-	expectFields(t, s.Snapshot()) // saving has not changed the objects
-	expectFieldsAfterRestore(t, saved)
-}
-
-func TestMigrate_FromLevel4TheFieldsAreStored(t *testing.T) {
+func TestMigrate_OlderFormsBecomeFields(t *testing.T) {
 	for name, write := range map[string]func(*store.Tx){"older forms": withOlderForms, "fields": withFields} {
 		s := swarmOfNodes(t, nodeAt("m", swarm.NodeRoleManager, swarm.NodeStateReady, true))
-		for _, change := range []func(*store.Tx){func(tx *store.Tx) { tx.Prefer(4) }, write} {
-			tx := store.Begin(s.Snapshot())
-			change(tx)
-			if err := applyTx(s, tx); err != nil {
-				t.Fatal(name, err)
-			}
+		tx := store.Begin(s.Snapshot())
+		write(tx)
+		if err := applyTx(s, tx); err != nil {
+			t.Fatal(name, err)
 		}
 		saved := save(t, s.Snapshot())
 		if !bytes.Contains(saved, []byte("Homes")) || bytes.Contains(saved, []byte("skep.home.")) {

@@ -13,8 +13,8 @@ import (
 // TestStore_RefusesWhatANewerVersionWrote: to pass over it would be to disagree
 // with the others in silence.
 func TestStore_RefusesWhatANewerVersionWrote(t *testing.T) {
-	one, two := []byte{0x61, 'v', 1}, []byte{0x61, 'v', 2} // "v" and a number in CBOR
-	saved := bytes.Replace(save(t, store.New().Snapshot()), two, []byte{0x61, 'v', byte(object.CurrentFormat + 1)}, 1)
+	base, two := []byte{0x61, 'v', byte(object.BaseFormat)}, []byte{0x61, 'v', 2} // "v" and a number in CBOR
+	saved := bytes.Replace(save(t, store.New().Snapshot()), base, []byte{0x61, 'v', byte(object.CurrentFormat + 1)}, 1)
 	if err := store.New().Restore(bytes.NewReader(saved)); err == nil || !strings.Contains(err.Error(), "a newer one") {
 		t.Errorf("restored: %v", err)
 	}
@@ -28,8 +28,8 @@ func TestStore_RefusesWhatANewerVersionWrote(t *testing.T) {
 		t.Errorf("refused what is good: %v", err)
 	}
 	for name, command := range map[string][]byte{
-		"version": bytes.Replace(good, one, two, 1),
-		"level":   bytes.Replace(good, one, []byte{0x61, 'v', byte(object.CurrentFormat + 1)}, 1),
+		"version": bytes.Replace(good, base, two, 1),
+		"level":   bytes.Replace(good, base, []byte{0x61, 'v', byte(object.CurrentFormat + 1)}, 1),
 		"type":    bytes.Replace(good, []byte("change"), []byte("chance"), 1),
 		"op":      bytes.Replace(good, []byte("create"), []byte("crease"), 1),
 		"kind":    bytes.Replace(good, []byte("dtask"), []byte("dtusk"), 1),

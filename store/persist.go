@@ -13,8 +13,11 @@ import (
 
 // A saved snapshot is a sequence of frames, each a length and CBOR: one header,
 // then for every kind a section and its objects in the order of their IDs. So
-// equal states are saved as equal bytes. A kind above the base level has no section
-// while it has no objects, so released versions can read the states of their level.
+// equal states are saved as equal bytes. Most kinds have no section while they have no
+// objects, so that a version without such a kind can read the states of its level.
+
+// firstLevel is the format level of the first release. Its commands have version 1.
+const firstLevel = 2
 
 const frameBuffer = 256 << 10
 
@@ -39,7 +42,7 @@ func (s *Snapshot) Save(w io.Writer) error {
 		if t.rows.Len() == 0 && k.optional() {
 			continue
 		}
-		if err := t.save(bw, s.Cluster().Level()); err != nil {
+		if err := t.save(bw); err != nil {
 			return err
 		}
 	}
@@ -49,12 +52,12 @@ func (s *Snapshot) Save(w io.Writer) error {
 	return nil
 }
 
-func (t *tree) save(w *bufio.Writer, level object.Format) error {
+func (t *tree) save(w *bufio.Writer) error {
 	if err := writeFrame(w, savedSection{t.schema.kind, t.rows.Len()}); err != nil {
 		return err
 	}
 	for o := range (hiddenTree{t}).all {
-		if err := writeFrame(w, object.StoredForm(o.(object.Object), level)); err != nil {
+		if err := writeFrame(w, o); err != nil {
 			return err
 		}
 	}
@@ -97,7 +100,7 @@ func (s *Snapshot) load(r *bufio.Reader) error {
 	if object.Format(h.V) > object.CurrentFormat {
 		return errNewer(h.V)
 	}
-	if object.Format(h.V) < object.BaseFormat {
+	if h.V < firstLevel {
 		return fmt.Errorf("it has format %d, which no released version of Skep wrote", h.V)
 	}
 	s.Index = h.Index

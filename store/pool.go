@@ -1,16 +1,13 @@
 package store
 
-// The records of the pool are objects of their own kind from its format level on, and configs
-// below it. Writing one never raises the level. The functions of this file work on both forms.
+// The records of the pool are objects of their own kind. The first releases stored them as configs, and such a record
+// moves to its kind with its next write. The functions of this file work on both forms.
 
 import (
 	"iter"
 
 	"skep/store/object"
 )
-
-// poolFormat is the level that has the kind.
-const poolFormat object.Format = 3
 
 // PoolRecords returns the records of the pool, which must not be changed.
 func (s *Snapshot) PoolRecords() iter.Seq[*object.PoolContainer] {
@@ -41,7 +38,7 @@ func (s *Snapshot) PoolRecord(id string) *object.PoolContainer {
 // to its own kind. A config that a service mounts stays one.
 func (s *Snapshot) PoolRecordMoves(id string) bool {
 	_, isConfig := s.Configs.Get(id)
-	return isConfig && s.Cluster().Level() >= poolFormat && !s.refers(object.KindConfig, id)
+	return isConfig && !s.refers(object.KindConfig, id)
 }
 
 // PutPoolRecord creates a record that has no version, and else replaces that version.
@@ -49,7 +46,7 @@ func PutPoolRecord(tx *Tx, p *object.PoolContainer) {
 	s := tx.base
 	_, isConfig := s.Configs.Get(p.ID)
 	var stored object.Object = p
-	if isConfig || s.Cluster().Level() < poolFormat {
+	if isConfig {
 		stored = p.Config()
 	}
 	switch {

@@ -43,31 +43,10 @@ func put(p *object.PoolContainer) func(*store.Tx) error {
 	return func(tx *store.Tx) error { store.PutPoolRecord(tx, p); return nil }
 }
 
-func raise(tx *store.Tx) error { return tx.Require(object.CurrentFormat) }
-
-func TestPoolRecord_StaysWhatAReleasedVersionReadsUntilTheLevelIsRaised(t *testing.T) {
-	s := withReleasedRecord(t)
-	write(t, s, put(s.Snapshot().PoolRecord("id")))
-	write(t, s, put(&object.PoolContainer{ID: "new", Request: []byte("{}")}))
-	snap := s.Snapshot()
-	if c, ok := snap.Configs.Get("id"); !ok || string(c.Spec.Data) != releasedRecord || c.Spec.Name != "pool/cache.id" {
-		t.Errorf("the config is %+v", c)
-	}
-	if snap.Configs.Len() != 2 || snap.Cluster().Level() != object.BaseFormat || bytes.Contains(save(t, snap), []byte(object.KindPoolContainer)) {
-		t.Error("a released version cannot read the state")
-	}
-	tx := store.Begin(snap)
-	tx.Create(&object.PoolContainer{ID: "early"})
-	if _, err := tx.Encode(time.Time{}); err == nil {
-		t.Error("the kind can be stored below its level")
-	}
-}
-
 func TestPoolRecord_MovesToItsKindWhole(t *testing.T) {
 	s := withReleasedRecord(t)
 	was, _ := s.Snapshot().Configs.Get("id")
 	old := s.Snapshot().PoolRecord("id")
-	write(t, s, raise)
 	write(t, s, put(old))
 	restored := store.New()
 	if err := restored.Restore(bytes.NewReader(save(t, s.Snapshot()))); err != nil {
@@ -98,7 +77,7 @@ func TestPoolRecord_StaysAConfigWhileAServiceMountsIt(t *testing.T) {
 	write(t, s, func(tx *store.Tx) error {
 		c := &swarm.ContainerSpec{Configs: []*swarm.ConfigReference{{ConfigID: "id"}}}
 		store.CreateService(tx, swarm.ServiceSpec{TaskTemplate: swarm.TaskSpec{ContainerSpec: c}}, nil)
-		return raise(tx)
+		return nil
 	})
 	write(t, s, put(s.Snapshot().PoolRecord("id")))
 	if s.Snapshot().Configs.Len() != 1 || s.Snapshot().PoolContainers.Len() != 0 {

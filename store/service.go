@@ -93,19 +93,6 @@ func RollbackService(tx *Tx, old *object.Service, automatic bool, message string
 	}
 	s.UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStateRollbackStarted, StartedAt: &now, Message: message}
 	put(tx, old, s, now)
-	if automatic && object.Needs(object.Service{RouteOptions: s.RouteOptions, RouteDelivery: s.RouteDelivery}) > tx.cluster().Level() {
-		// A version without the proxy has stored these labels, and the leader does not raise the level for them.
-		s.RouteOptions, s.RouteDelivery = false, false
-		for r := range tx.newRevisions(s) {
-			r.Routed, r.Checks = nil, nil
-		}
-	}
-	if automatic && tx.cluster().Level() == object.BaseFormat {
-		// The leader does not raise the level, so labels that an earlier version stored give no routes or addresses.
-		for r := range tx.newRevisions(s) {
-			r.Routed, r.Bound = nil, nil
-		}
-	}
 	return s
 }
 
@@ -138,11 +125,7 @@ func SetAuth(tx *Tx, old *object.Service, auth *registry.AuthConfig) {
 }
 
 // RestrictService sets [object.Revision.Restricted] for a service to which tx gives a new revision.
-// Below the format level of that field it does nothing, so that the level is not raised.
 func RestrictService(tx *Tx, s *object.Service, restricted bool) {
-	if object.Needs(object.Revision{Restricted: restricted}) > tx.cluster().Level() {
-		return
-	}
 	for r := range tx.newRevisions(s) {
 		s.Restricted, r.Restricted = restricted, restricted
 	}

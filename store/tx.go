@@ -110,6 +110,7 @@ func (tx *Tx) add(now op, o object.Object) {
 // Encode returns the transaction as a command for [Store.Apply] that every
 // replica can apply. now becomes the time of the objects.
 func (tx *Tx) Encode(now time.Time) ([]byte, error) {
+	tx.raiseToBase()
 	version, err := tx.version()
 	if err != nil {
 		return nil, err
@@ -124,7 +125,7 @@ func (tx *Tx) Encode(now time.Time) ([]byte, error) {
 			d.Version = 0
 			fallthrough
 		default:
-			if d.Object, err = encodeObject(tx.storedForm(p.object)); err != nil {
+			if d.Object, err = encodeObject(p.object); err != nil {
 				return nil, err
 			}
 		}

@@ -72,5 +72,5 @@ func (tx *Tx) SetWireGuard(on bool) error {
 	if len(unfit) > 0 {
 		return errkind.Errorf(errdefs.ErrFailedPrecondition, "WireGuard would cut nodes off, so remove them first: %s", strings.Join(unfit[:min(len(unfit), 10)], ", "))
 	}
-	return tx.Require(object.WireGuardFormat)
+	return nil
 }

@@ -18,9 +18,6 @@ import (
 // and at last the exit code. Docker's attach stream would not do, because it has no end mark: a broken connection
 // looks like a command that has ended.
 
-// RunLevel is the format level of the nodes that can serve a [RunRequest], and run its container.
-const RunLevel = 5
-
 // RunRequest is the body of POST /skep/stacks/{name}/services/{service}/run. The reply has the
 // status 101, and the connection then is a [RunStream].
 type RunRequest struct {

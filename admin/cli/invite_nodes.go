@@ -20,7 +20,6 @@ import (
 	"skep/admin/cli/nodefilecmd"
 	"skep/admin/config"
 	"skep/pki"
-	"skep/store/object"
 )
 
 // A new user's context works only if the nodes listen on TCP and trust the CA that signs users, and if the context trusts the
@@ -62,7 +61,7 @@ func prepareNodes(ctx context.Context, docker command.Cli, given []string, creat
 		return p, err
 	}
 	if reply.Raised {
-		note(docker, "Users are now stored in the swarm. This raised the swarm's format level to %d.", object.AccessFormat)
+		note(docker, "Users are now stored in the swarm. This raised the swarm's format level.")
 	}
 	if isLost := reply.Orphaned && len(req.Proofs) == 0; isLost && !create {
 		return p, errors.New(orphanedContexts + ". Put the previous admin section into this manager's node file, or give each user a new context with 'skep credentials add USER'")
@@ -184,19 +183,18 @@ func patchNodeFiles(ctx context.Context, docker command.Cli, section adminSectio
 type member struct {
 	id, name, address          string
 	isManager, isImage, isDown bool
-	level                      object.Format
 	// keys are the settings in its node file. unread is the error if that file could not be read.
 	keys   adminKeys
 	unread error
 }
 
-// needsFile reports whether a node cannot rely on the swarm for its users: it has an earlier version,
+// needsFile reports whether a node cannot rely on the swarm for its users: it
 // does not trust the managers, must admit an admin before it can read its data partition, or has closed its port.
 func (m member) needsFile() bool {
 	has := m.keys.Admin
 	listens := slices.ContainsFunc(has.Listen, func(at string) bool { return strings.HasPrefix(at, "tcp://") })
 	hasClosedPort := !listens && has.TLS.ClientCA+has.TLS.ServerCA+has.TLS.Cert != ""
-	return m.level < object.AccessFormat || has.LocalExecOnly || m.keys.Encryption != "" || hasClosedPort
+	return has.LocalExecOnly || m.keys.Encryption != "" || hasClosedPort
 }
 
 func (m member) leftOut(docker command.Cli, why error) {
@@ -215,7 +213,7 @@ func readMembers(ctx context.Context, c client.APIClient) (all []member, err err
 	}
 	for _, n := range list.Items {
 		m := member{
-			id: n.ID, name: apiclient.Printable(n.Description.Hostname), address: n.Status.Addr, level: object.FormatOf(&n.Description),
+			id: n.ID, name: apiclient.Printable(n.Description.Hostname), address: n.Status.Addr,
 			isManager: n.Spec.Role == swarm.NodeRoleManager, isDown: n.Status.State == swarm.NodeStateDown,
 		}
 		if n.ManagerStatus != nil {

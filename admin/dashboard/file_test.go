@@ -34,19 +34,10 @@ func (m *manager) expect(tb testing.TB, route string, body any, want string) {
 	}
 }
 
-// found gives the swarm its object, at the lowest format level.
+// found gives the swarm its object.
 func (m *manager) found(tb testing.TB) {
 	tb.Helper()
 	m.state.Write(tb, func(tx *store.Tx) { tx.Create(&object.Cluster{ID: "swarm"}) })
-}
-
-func (m *manager) raiseLevel(tb testing.TB) {
-	tb.Helper()
-	m.state.Write(tb, func(tx *store.Tx) {
-		if err := tx.Require(object.CurrentFormat); err != nil {
-			tb.Fatal(err)
-		}
-	})
 }
 
 // change changes a service's spec, as another client would.
@@ -60,22 +51,9 @@ func (m *manager) change(tb testing.TB, name string, f func(*swarm.ServiceSpec))
 	})
 }
 
-func TestFile_DoesNotRaiseTheLevel(t *testing.T) {
-	m := newManager(t)
-	m.found(t)
-	m.addService(t, newSpec("s_web", "s"))
-	index := m.state.Snapshot().Index
-	m.expect(t, "POST /skep/stacks/s/file", api.StackFile{Compose: "text"}, `200 OK {"Compose":"","NotKept":"storing files needs format level 3, and the swarm has level 2`)
-	m.expect(t, "GET /skep/stacks/s/file", nil, "skep swarm level --raise")
-	if m.state.Snapshot().Index != index {
-		t.Error("the swarm was changed")
-	}
-}
-
 func TestFile_FollowsItsStack(t *testing.T) {
 	m := newManager(t)
 	m.found(t)
-	m.raiseLevel(t)
 	const get, post = "GET /skep/stacks/s/file", "POST /skep/stacks/s/file"
 	m.expect(t, post, api.StackFile{Compose: "one"}, "stack s has no services")
 	for _, name := range []string{"s_a", "s_b", "s_c"} {
@@ -111,7 +89,6 @@ func TestFile_FollowsItsStack(t *testing.T) {
 func TestFile_ShowsVariablesOnlyToThoseWhoMayKnowThem(t *testing.T) {
 	m := newManager(t)
 	m.found(t)
-	m.raiseLevel(t)
 	m.addService(t, newSpec("s_web", "s"))
 	const values, names = `"Variables":{"KEY":"hush"}`, `"Missing":["KEY"]`
 	for _, tt := range []struct {

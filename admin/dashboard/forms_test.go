@@ -64,24 +64,14 @@ func (b *browser) value(selector, want string) {
 
 func (m *manager) keepsFile(b *browser) {
 	const file = "# <b>mine</b>\nservices:\n  web: {image: 'web:${TAG}'}\n"
-	m.state.Write(b, func(tx *store.Tx) { tx.Create(newNode("older")) }) // so that a new stack does not raise the level
 	b.open("Stacks")
 	b.press("button", "Deploy a stack")
-	b.see(".origin", "does not store the Compose files of stacks yet")
 	b.fill("[name=name]", "shop")
 	b.fill("[name=compose]", file)
 	b.fill("[name=variables]", "TAG=1")
 	b.press("button", "Preview")
 	b.press(".primary", "Deploy")
 	b.see("h1", "shop")
-	b.see(".origin", "skep swarm level --raise")
-	b.look("stack-low-level")
-
-	m.raiseLevel(b)
-	b.press("button", "Deploy again")
-	b.see("skep-deploy .origin", "This stack has no stored Compose file")
-	b.press("button", "Preview")
-	b.press(".primary", "Store this file")
 	b.see(".release", "by alice")
 	m.change(b, "shop_web", func(s *swarm.ServiceSpec) { s.Mode.Replicated.Replicas = new(uint64(2)) })
 	b.see(".warning", "shop_web was changed")

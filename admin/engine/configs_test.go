@@ -11,37 +11,30 @@ import (
 	"skep/store/object"
 )
 
-func TestConfigs_HaveThePoolsRecordsAtEveryLevel(t *testing.T) {
-	for _, level := range []object.Format{0, object.CurrentFormat} {
-		m := initialised(t)
-		m.store.Write(t, func(tx *store.Tx) {
-			c := tx.Base().Cluster().Clone().(*object.Cluster)
-			c.Format = level
-			tx.Update(c)
-		})
-		m.store.Write(t, func(tx *store.Tx) {
-			store.PutPoolRecord(tx, &object.PoolContainer{ID: "abc", Name: "my.cache", Request: []byte("{}"), Error: "no suitable node"})
-		})
-		const path = "/configs/pool/my.cache.abc"
-		var c swarm.Config
-		for _, path := range []string{"/configs/abc", "/configs/ab", path} {
-			if m.ok(t, "GET", path, "", &c); !strings.Contains(string(c.Spec.Data), `"Error":"no suitable node"`) {
-				t.Errorf("level %d, %s: %+v", level, path, c)
-			}
+func TestConfigs_HaveThePoolsRecords(t *testing.T) {
+	m := initialised(t)
+	m.store.Write(t, func(tx *store.Tx) {
+		store.PutPoolRecord(tx, &object.PoolContainer{ID: "abc", Name: "my.cache", Request: []byte("{}"), Error: "no suitable node"})
+	})
+	const path = "/configs/pool/my.cache.abc"
+	var c swarm.Config
+	for _, path := range []string{"/configs/abc", "/configs/ab", path} {
+		if m.ok(t, "GET", path, "", &c); !strings.Contains(string(c.Spec.Data), `"Error":"no suitable node"`) {
+			t.Errorf("%s: %+v", path, c)
 		}
-		if _, _, text := m.call(t, "GET", "/skep/problems", ""); !strings.Contains(text, "skep config inspect --pretty pool/my.cache.abc") {
-			t.Errorf("level %d: the problems are %s", level, text)
-		}
-		m.ok(t, "POST", fmt.Sprint(path, "/update?version=", c.Version.Index), `{"Labels":{"a":"b"}}`, nil)
-		var list []swarm.Config
-		if m.ok(t, "GET", "/configs", "", &list); len(list) != 1 || list[0].Spec.Name != "pool/my.cache.abc" || list[0].Spec.Labels["a"] != "b" {
-			t.Errorf("level %d: the list is %+v", level, list)
-		}
-		if status, _, _ := m.call(t, "DELETE", "/configs/pool/other.abc", ""); status != 404 {
-			t.Errorf("level %d: another name is %d", level, status)
-		}
-		if m.ok(t, "DELETE", path, "", nil); m.store.Snapshot().PoolRecord("abc") != nil || m.store.Snapshot().Cluster().Format != level {
-			t.Errorf("level %d: the record is not removed, or the level has changed", level)
-		}
+	}
+	if _, _, text := m.call(t, "GET", "/skep/problems", ""); !strings.Contains(text, "skep config inspect --pretty pool/my.cache.abc") {
+		t.Errorf("the problems are %s", text)
+	}
+	m.ok(t, "POST", fmt.Sprint(path, "/update?version=", c.Version.Index), `{"Labels":{"a":"b"}}`, nil)
+	var list []swarm.Config
+	if m.ok(t, "GET", "/configs", "", &list); len(list) != 1 || list[0].Spec.Name != "pool/my.cache.abc" || list[0].Spec.Labels["a"] != "b" {
+		t.Errorf("the list is %+v", list)
+	}
+	if status, _, _ := m.call(t, "DELETE", "/configs/pool/other.abc", ""); status != 404 {
+		t.Errorf("another name is %d", status)
+	}
+	if m.ok(t, "DELETE", path, "", nil); m.store.Snapshot().PoolRecord("abc") != nil {
+		t.Error("the record is not removed")
 	}
 }

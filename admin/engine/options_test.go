@@ -58,7 +58,7 @@ func TestOptions_ApplyOnlyWhenSomebodyWithTheRightsAsks(t *testing.T) {
 		s := m.store.Snapshot()
 		o, _ = s.Services.Get(o.ID)
 		rev := s.Revision(o.ID, o.SpecVersion)
-		if status != step.status || rev.Options != step.applies || o.Options != step.applies || step.applies && object.Needs(rev) == object.BaseFormat {
+		if status != step.status || rev.Options != step.applies || o.Options != step.applies {
 			t.Fatalf("%s: %d %s, options %t and %t", step.name, status, text, o.Options, rev.Options)
 		}
 	}
@@ -106,7 +106,7 @@ func TestOptions_GiveGPUsOnlyOnceTheyAreChecked(t *testing.T) {
 		o, _ = s.Services.Get(o.ID)
 		rev := s.Revision(o.ID, o.SpecVersion)
 		isWarned := strings.Contains(text, "add them again: skep.gpus")
-		if status != http.StatusOK || rev.Devices != step.applies || isWarned != (step.gpus == "all") || step.applies && object.Needs(rev) != object.DevicesFormat {
+		if status != http.StatusOK || rev.Devices != step.applies || isWarned != (step.gpus == "all") || step.applies && object.Needs(rev) != object.BaseFormat {
 			t.Fatalf("%s: %d %s, devices %t", step.name, status, text, rev.Devices)
 		}
 	}

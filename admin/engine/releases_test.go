@@ -95,23 +95,6 @@ func (w releaseSwarm) service(name string) *object.Service {
 	return o
 }
 
-func TestRelease_RaisesTheLevelOnlyForANewStackOrAtomic(t *testing.T) {
-	w := newReleaseSwarm(t)
-	w.put(idle("web", "1"), "")
-	reply := w.release(idle("web", "2"))
-	if level := w.m.store.Snapshot().Cluster().Level(); level != object.BaseFormat || reply.Run == nil || !strings.Contains(reply.NotStored, "level 5") {
-		t.Fatalf("a stack that runs: level %d, %+v", level, reply)
-	}
-	w.do("POST /skep/stacks/s/rollback", api.RollbackRequest{}, "has no releases")
-	reply = w.request("releases", api.ReleaseRequest{Services: []swarm.ServiceSpec{idle("web", "2")}, ResolveImage: api.ResolveNever, Atomic: true})
-	if reply.Number != 2 || reply.Run != nil || w.service("web").Spec.TaskTemplate.ContainerSpec.Image != "app:2" {
-		t.Fatalf("with --atomic: %+v", reply)
-	}
-	if w.request("rollback", api.RollbackRequest{}); w.service("web").Spec.TaskTemplate.ContainerSpec.Image != "app:1" {
-		t.Error("the rollback has not returned to the stack as it was found")
-	}
-}
-
 func TestRelease_HasTheRightsOfItsAuthor(t *testing.T) {
 	w := newReleaseSwarm(t)
 	onHost, withVolume := idle("web", "1"), idle("web", "2")
@@ -348,4 +331,16 @@ func TestRelease_OfAnOperatorIsNotShownAsTheAuthorOfAnAdminsFile(t *testing.T) {
 	w.role = admin.Admin
 	w.request("rollback", api.RollbackRequest{})
 	check("after an admin's rollback")
+}
+
+func TestRelease_RollsBackToAStackThatRanWithoutReleases(t *testing.T) {
+	w := newReleaseSwarm(t)
+	w.put(idle("web", "1"), "")
+	w.do("POST /skep/stacks/s/rollback", api.RollbackRequest{}, "has no releases")
+	if reply := w.release(idle("web", "2")); reply.Number != 2 || w.service("web").Spec.TaskTemplate.ContainerSpec.Image != "app:2" {
+		t.Fatalf("the first release: %+v", reply)
+	}
+	if w.request("rollback", api.RollbackRequest{}); w.service("web").Spec.TaskTemplate.ContainerSpec.Image != "app:1" {
+		t.Error("the rollback has not returned to the stack as it was found")
+	}
 }

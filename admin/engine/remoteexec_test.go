@@ -4,15 +4,9 @@ import (
 	"regexp"
 	"strings"
 	"testing"
-
-	"github.com/moby/moby/api/types/swarm"
-
-	"skep/store"
-	"skep/store/ident"
-	"skep/store/object"
 )
 
-func TestRemote_ExecIDsHaveDockersFormUnlessAManagerIsOlder(t *testing.T) {
+func TestRemote_ExecIDsHaveDockersForm(t *testing.T) {
 	p := newPair(t)
 	hexadecimal := regexp.MustCompile(`^[0-9a-f]{64}$`)
 	for _, n := range []*node{p.near, p.far} {
@@ -28,10 +22,5 @@ func TestRemote_ExecIDsHaveDockersFormUnlessAManagerIsOlder(t *testing.T) {
 	}
 	if status, text := p.near.call(t, "GET /exec/"+strings.Repeat("0", 64)+"/json", ""); status != 404 {
 		t.Errorf("an unknown ID: %d %s", status, text)
-	}
-	older := &object.Node{Node: swarm.Node{ID: ident.NewID(), Spec: swarm.NodeSpec{Role: swarm.NodeRoleManager}, ManagerStatus: &swarm.ManagerStatus{}}}
-	p.members.store.Write(t, func(tx *store.Tx) { tx.Create(older) })
-	if id := p.exec(t, p.near, "cat"); !strings.HasPrefix(id, p.task.NodeID+"-") {
-		t.Errorf("an older manager cannot find %s", id)
 	}
 }

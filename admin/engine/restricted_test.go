@@ -8,8 +8,6 @@ import (
 
 	"skep/admin"
 	"skep/admin/engine"
-	"skep/store"
-	"skep/store/object"
 )
 
 func TestOperator_ServiceTellsNodesWhoChoseItsWork(t *testing.T) {
@@ -30,29 +28,20 @@ func TestOperator_ServiceTellsNodesWhoChoseItsWork(t *testing.T) {
 		{"an operator changes it", admin.Operator, "", mounting(t, "other"), true},
 		{"it has no volume", admin.Operator, "", ordinaryService, false},
 	}
-	for _, level := range []object.Format{object.BaseFormat, object.CurrentFormat} {
-		m := initialised(t)
-		n := newNodeWith(t, func(c *engine.Config) { c.Swarm = m.membership })
-		if level > object.BaseFormat {
-			m.store.Write(t, func(tx *store.Tx) {
-				c := tx.Base().Cluster().Clone().(*object.Cluster)
-				c.Format = level
-				tx.Update(c)
-			})
+	m := initialised(t)
+	n := newNodeWith(t, func(c *engine.Config) { c.Swarm = m.membership })
+	request := "POST /services/create?"
+	for _, step := range steps {
+		n.role = step.role
+		body := merged(t, step.body, `{"Name":"web"}`)
+		if status, text := n.call(t, request+step.query, body); status > http.StatusCreated {
+			t.Fatalf("%s: %d %s", step.name, status, text)
 		}
-		request := "POST /services/create?"
-		for _, step := range steps {
-			n.role = step.role
-			body := merged(t, step.body, `{"Name":"web"}`)
-			if status, text := n.call(t, request+step.query, body); status > http.StatusCreated {
-				t.Fatalf("level %d, %s: %d %s", level, step.name, status, text)
-			}
-			s := m.store.Snapshot()
-			o := slices.Collect(s.Services.All())[0]
-			if got := s.Revision(o.ID, o.SpecVersion).Restricted; got != (step.want && level > object.BaseFormat) || s.Cluster().Level() != level {
-				t.Errorf("level %d, %s: restricted is %t, at level %d", level, step.name, got, s.Cluster().Level())
-			}
-			request = fmt.Sprintf("POST /services/%s/update?version=%d", o.ID, o.Version.Index)
+		s := m.store.Snapshot()
+		o := slices.Collect(s.Services.All())[0]
+		if got := s.Revision(o.ID, o.SpecVersion).Restricted; got != step.want {
+			t.Errorf("%s: restricted is %t", step.name, got)
 		}
+		request = fmt.Sprintf("POST /services/%s/update?version=%d", o.ID, o.Version.Index)
 	}
 }

@@ -181,9 +181,6 @@ func TestVolumeBackup_AcceptsALossOnlyIfAsked(t *testing.T) {
 
 func TestVolumeVerify_IsForOperatorsAndItsCommandsForAdmins(t *testing.T) {
 	w := withBackups(t)
-	if level := w.m.store.Snapshot().Cluster().Level(); level < 4 {
-		t.Errorf("a new volume with backups has left the level at %d", level)
-	}
 	w.role = admin.Operator
 	for _, key := range []string{"verify", "restore"} {
 		w.do("POST /skep/volumes/pg/update", `{"Set":{"`+key+`":"id"}}`, "access denied")

@@ -241,9 +241,6 @@ func TestVolumes_OptionsFollowTheMountsThatChange(t *testing.T) {
 	o, _ := w.m.store.Snapshot().Services.Find("cc")
 	w.do(fmt.Sprintf("POST /services/cc/update?version=%d&rollback=previous", o.Version.Index), o.Spec, "")
 	w.wantOptions("s-1", "copies=2")
-	if level := w.m.store.Snapshot().Cluster().Level(); level != volumes.GroupFormat {
-		t.Errorf("the swarm has level %d", level)
-	}
 }
 
 func TestVolumes_OfTwoWritersAtOnceOneIsRefused(t *testing.T) {

@@ -24,8 +24,6 @@ const (
 	idLength = 8
 	// maxAcceptances limits the acceptances of a swarm.
 	maxAcceptances = 200
-	// AcceptFormat is the format level of the first version that has acceptances.
-	AcceptFormat object.Format = 5
 )
 
 // Accepted is the acceptance of a problem, as the API shows it.

@@ -15,12 +15,9 @@ import (
 // state it is in. Neither depends on the sentence of its kind. The code does depend on the words of the reason: see
 // reworded.go before you change those.
 
-// CodesFormat is the format level of the first version whose problems and acceptances have codes.
-const CodesFormat object.Format = 6
-
 // unchanged reports whether p, which has the key of a, is still what the user has accepted.
 func unchanged(a object.Acceptance, p Problem) bool {
-	if a.Code == "" || p.Code == "" { // from below CodesFormat
+	if a.Code == "" || p.Code == "" { // from a version before 1.1.0
 		return a.Statement == statement(p)
 	}
 	return a.Code == p.Code
@@ -35,20 +32,8 @@ func codeWith(code string, values ...any) string {
 	return hashWords(words)
 }
 
-// WithoutCodes returns problems for a node below [CodesFormat], which refuses a message with codes.
+// WithoutCodes returns problems for a node before 1.1.0, which refuses a message with codes.
 func WithoutCodes(all []Problem) []Problem {
-	all = slices.Clone(all)
-	for i := range all {
-		all[i].Code = ""
-	}
-	return all
-}
-
-// AcceptancesAt returns acceptances with only the fields of a format level.
-func AcceptancesAt(level object.Format, all []object.Acceptance) []object.Acceptance {
-	if level >= CodesFormat {
-		return all
-	}
 	all = slices.Clone(all)
 	for i := range all {
 		all[i].Code = ""

@@ -29,12 +29,6 @@ func httpRoutes(f Facts) (all []Problem) {
 			WithDetails("the proxy's placement constraints are: "+strings.Join(proxy.Settings.Constraints, ", ")).
 			WithHint("skep http enable --constraint ''  # runs it on all nodes"))
 	}
-	for _, n := range proxy.Nodes {
-		if n.Up && len(n.Lacks) > 0 {
-			all = append(all, New(ProxyTooOld, n.Name).OnNode(n.Name).WithDetails(n.Lacks...).
-				WithHint("skep node inspect --pretty "+n.ID+"  # shows its version"))
-		}
-	}
 	for _, r := range proxy.Routes {
 		if r.Error != "" {
 			all = append(all, New(RouteUnserved, r.Service, r.Error).WithPart(r.Name).WithHint("skep http ls  # shows all routes"))

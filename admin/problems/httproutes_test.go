@@ -31,7 +31,6 @@ func TestFind_SitesThatAreNotServed(t *testing.T) {
 		{func(s *api.HTTPStatus) { s.Enabled = false }, "the proxy is not enabled  [services with routes: web]"},
 		{func(s *api.HTTPStatus) { s.Enabled, s.Routes = false, nil }, ""},
 		{func(s *api.HTTPStatus) { s.Nodes[0].Up = false }, "no node that is up runs the HTTP proxy"},
-		{func(s *api.HTTPStatus) { s.Nodes[0].Lacks = []string{"it answers 403"} }, "is too old for some of the proxy or route settings"},
 		{func(s *api.HTTPStatus) { s.Routes[1].Error = "in use" }, "a route of service web is not served: in use"},
 	} {
 		f.HTTP = &api.HTTPStatus{Enabled: true, Nodes: []api.HTTPNode{{Up: true}}, Routes: []api.HTTPRoute{{Service: "web"}, {Service: "web"}}}

@@ -288,7 +288,6 @@ func checks() []check {
 		{find: outdatedProxies},
 		{find: formerUses},
 		{find: unconfirmedImages},
-		{find: boundOnOlderNodes},
 		{find: notifiers},
 	}
 }

@@ -162,7 +162,7 @@ func TestFind_NamesWhatIsWrongAndWhatHelps(t *testing.T) {
 		}, "the tasks on 10.0.0.9 do not respond to this node on network back, front", "skep network check back", false},
 		{"external authority", func(f *problems.Facts) { f.CA.External = "no profile CA" }, "the external CA does not issue the certificates that nodes need: no profile CA", "skep swarm ca", true},
 		{"earlier state", func(f *problems.Facts) { f.Machine.Earlier = []string{"/data/raft.earlier-1"} }, "Raft data that this node does not use was moved to /data/raft.earlier-1", "move it out", true},
-		{"below the level", func(f *problems.Facts) { f.Level, f.Nodes[1].Spec.Role = 3, swarm.NodeRoleManager }, "node m2 cannot be a manager: its version of Skep supports format level 2, but the swarm's state has level 3", "skep node demote m2", false},
+		{"below the level", func(f *problems.Facts) { f.Level, f.Nodes[1].Spec.Role = 7, swarm.NodeRoleManager }, "node m2 cannot be a manager: its version of Skep supports format level 6, but the swarm's state has level 7", "skep node demote m2", false},
 		{"damaged", func(f *problems.Facts) { f.Machine.Damaged = []string{"/data/tasks.damaged"} }, "a damaged file was renamed, and the node continues without it: /data/tasks.damaged", "remove the file", true},
 		{"lost", func(f *problems.Facts) { f.Machine.Lost = []string{"container x is lost."} }, "container x is lost", "", true},
 		{"old images", func(f *problems.Facts) { f.Machine.OldImages = errors.New("no leader") }, "the disk is filling up, and unused images could not be removed: no leader", "skep system df --verbose", true},

@@ -21,22 +21,24 @@ func reportedBy(version, reason string, accepted []object.Acceptance) problems.F
 
 func TestAccept_OutlastsAnUpgradeThatRewordsTheReason(t *testing.T) {
 	const before, after, another = "the port is taken", "another program uses the port", "wrong key"
-	for _, level := range []object.Format{problems.AcceptFormat, problems.CodesFormat} {
+	for _, hasCode := range []bool{false, true} {
 		old := reportedBy("1.1.0", before, nil)
 		stored, _, err := problems.Accept(nil, problems.All(old), problems.AcceptRequest{Problem: "gossip-off"}, "ann", now())
 		if err != nil {
 			t.Fatal(err)
 		}
-		stored = problems.AcceptancesAt(level, stored)
+		if !hasCode {
+			stored[0].Code = ""
+		}
 		expect := func(when, version, reason string, wantOpen int) {
 			t.Helper()
 			if open := problems.Find(reportedBy(version, reason, stored)); len(open) != wantOpen {
-				t.Errorf("level %d, %s: open are %+v", level, when, open)
+				t.Errorf("with a code %t, %s: open are %+v", hasCode, when, open)
 			}
 		}
 		update := func(version, reason string) {
 			all := problems.All(reportedBy(version, reason, stored))
-			stored = problems.AcceptancesAt(level, problems.WithCurrentWording(stored, all))
+			stored = problems.WithCurrentWording(stored, all)
 		}
 
 		update("1.1.0", before)

@@ -83,11 +83,6 @@ var machineGroups = []group{
 			Meaning:  "A manager's version of Skep is too old to read the swarm's state.",
 		},
 		{
-			Kind: NodeLacksPorts, Severity: Warning, Subject: OfNode,
-			Sentence: "node {} is too old to publish the ports in the label %s: update Skep on it",
-			Meaning:  "A node's version of Skep is too old to publish ports on specific addresses.",
-		},
-		{
 			Kind: NodeUnreported, Severity: Warning, Subject: OfNode,
 			Sentence: "its problems are unknown%s",
 			Meaning:  "A node has not sent the managers a recent report of its problems, so they are unknown.",

@@ -148,11 +148,6 @@ var serviceGroups = []group{
 			Meaning:  "In the last minute the HTTP proxy has reached its limit for one client or for the password checks of one route, or its rate limits have refused ten requests.",
 		},
 		{
-			Kind: ProxyTooOld, Severity: Warning, Subject: OfNode,
-			Sentence: "node {} is too old for some of the proxy or route settings in use: update Skep on it",
-			Meaning:  "The node's version of Skep does not support a proxy setting or a route label that is in use.",
-		},
-		{
 			Kind: AccessLogFails, Severity: Warning, Subject: OfNode,
 			Sentence: "the proxy's access log cannot be written: %v",
 			Meaning:  "The proxy's access log cannot be written.",

@@ -111,7 +111,7 @@ func (n need) nextHolder(s *store.Snapshot, attempts map[string]attempt, now tim
 		case !suits(node), recent && last.refused:
 		case listed && !last.refused, recent && last.err == nil: // an inventory has only images that the node can pass on
 			copies++
-		case object.FormatOf(&node.Description) >= volumes.FailoverFormat: // older nodes fetch only for a task
+		default:
 			lacking = append(lacking, node.ID)
 		}
 		if copies == wantedCopies {

@@ -18,7 +18,6 @@ import (
 	"skep/appliance/wire"
 	"skep/exec/imagetag"
 	"skep/store"
-	"skep/store/labelspec"
 	"skep/store/object"
 	"skep/store/storetest"
 )
@@ -81,7 +80,6 @@ func (c *copying) join(name string, failure error) {
 	c.failing[name] = failure
 	n := &object.Node{}
 	n.ID, n.Description.Hostname = name, name
-	n.Description.Engine.Labels = map[string]string{labelspec.Format: "5"}
 	n.Spec.Availability = swarm.NodeAvailabilityActive
 	n.Status.State = swarm.NodeStateReady
 	c.store.Write(c.t, func(tx *store.Tx) { tx.Create(n) })

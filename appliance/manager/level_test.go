@@ -3,6 +3,7 @@ package manager_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"testing"
 	"testing/synctest"
@@ -12,12 +13,15 @@ import (
 
 	"skep/appliance/manager"
 	"skep/store"
+	"skep/store/labelspec"
 	"skep/store/object"
 	"skep/store/storetest"
 )
 
 func TestRun_RaisesAWeekAfterTheLastManagerWasUpdated(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		const next = object.CurrentFormat + 1
+		updated := map[string]string{labelspec.Format: fmt.Sprint(next)}
 		s := storetest.New(t)
 		s.Write(t, func(tx *store.Tx) {
 			tx.Create(&object.Cluster{ID: "swarm"})
@@ -44,17 +48,17 @@ func TestRun_RaisesAWeekAfterTheLastManagerWasUpdated(t *testing.T) {
 		}
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan error, 1)
-		go func() { done <- manager.RaiseLevel(ctx, s, slog.New(slog.DiscardHandler)) }()
+		go func() { done <- manager.RaiseLevel(ctx, s, next, slog.New(slog.DiscardHandler)) }()
 
-		report("m1", object.WithFormat(nil))
+		report("m1", updated)
 		after(2*manager.LevelProbation, object.BaseFormat, "one manager is old")
-		report("m2", object.WithFormat(nil))
+		report("m2", updated)
 		after(manager.LevelProbation-time.Hour, object.BaseFormat, "the week is not over")
 		report("m2", nil)
 		after(time.Minute, object.BaseFormat, "a manager went back")
-		report("m2", object.WithFormat(nil))
+		report("m2", updated)
 		after(manager.LevelProbation-time.Hour, object.BaseFormat, "the week began again")
-		after(time.Hour, object.CurrentFormat, "only a worker is old")
+		after(time.Hour, next, "only a worker is old")
 		cancel()
 		if err := <-done; !errors.Is(err, context.Canceled) {
 			t.Error(err)

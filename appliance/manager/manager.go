@@ -109,7 +109,9 @@ func (m *Manager) Run(ctx context.Context) error {
 		{"enforcer", enforcer.Run},
 		{"reaper", reaper.Run},
 		{"rebalancer", rebalancer.Run},
-		{"format level", func(ctx context.Context, s store.Proposer) error { return RaiseLevel(ctx, s, m.cfg.Logger) }},
+		{"format level", func(ctx context.Context, s store.Proposer) error {
+			return RaiseLevel(ctx, s, object.CurrentFormat, m.cfg.Logger)
+		}},
 		{"keys", func(ctx context.Context, s store.Proposer) error {
 			return keys.Run(ctx, s, m.Dispatcher.HaveKeys, m.Dispatcher.HaveIPsecKeys)
 		}},

@@ -5,19 +5,13 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/moby/moby/api/types/swarm"
 	"github.com/rogpeppe/go-internal/testscript"
 
 	"skep/appliance/manager/orchestrator"
 	"skep/store"
-	"skep/store/labelspec"
 	"skep/store/object"
 	"skep/store/startorder"
 )
-
-func ordered(spec *swarm.ServiceSpec) bool {
-	return spec.Labels[labelspec.After]+spec.Labels[labelspec.PreDeploy] != ""
-}
 
 // cmdWaits prints what the tasks of a service wait for: waits NAME.
 func (w *world) cmdWaits(ts *testscript.TestScript, args []string) {
@@ -29,7 +23,6 @@ func (w *world) cmdWaits(ts *testscript.TestScript, args []string) {
 
 // cmdStackFile stores the file that a stack was deployed from: stackfile STACK FILE.
 func (w *world) cmdStackFile(ts *testscript.TestScript, args []string) {
-	w.raiseLevel()
 	w.store.Write(w.t, func(tx *store.Tx) { tx.Create(&object.Stack{ID: args[0], Compose: ts.ReadFile(args[1])}) })
 	synctest.Wait()
 }

@@ -57,7 +57,6 @@ func TestScenarios(t *testing.T) {
 		"service":      (*world).cmdService,
 		"update":       (*world).cmdUpdate,
 		"verdict":      (*world).cmdVerdict,
-		"level":        (*world).cmdLevel,
 		"rebalance":    (*world).cmdRebalance,
 		"delete":       (*world).cmdRemove,
 		"pass":         (*world).cmdPass,

@@ -27,9 +27,6 @@ func (w *world) cmdService(ts *testscript.TestScript, args []string) {
 	for _, a := range args[1:] {
 		w.amend(ts, &spec, a)
 	}
-	if cron.Scheduled(&spec) || ordered(&spec) {
-		w.raiseLevel()
-	}
 	w.store.Write(w.t, func(tx *store.Tx) {
 		s := store.CreateService(tx, spec, nil)
 		cron.Created(s, time.Now())
@@ -54,9 +51,6 @@ func (w *world) cmdUpdate(ts *testscript.TestScript, args []string) {
 	synctest.Wait()
 }
 
-// cmdLevel raises the swarm's format level.
-func (w *world) cmdLevel(*testscript.TestScript, []string) { w.raiseLevel() }
-
 // cmdVerdict does the judge's part for the running tasks of the current revision: verdict NAME REASON.
 func (w *world) cmdVerdict(ts *testscript.TestScript, args []string) {
 	s := w.service(ts, args[0])
@@ -74,7 +68,6 @@ func (w *world) cmdVerdict(ts *testscript.TestScript, args []string) {
 
 // cmdRebalance stores the request to rebalance a service: rebalance NAME.
 func (w *world) cmdRebalance(ts *testscript.TestScript, args []string) {
-	w.raiseLevel()
 	s := w.service(ts, one(ts, args)).Clone().(*object.Service)
 	s.Rebalance = time.Now().UnixNano()
 	w.store.Write(w.t, func(tx *store.Tx) { tx.Update(s) })

@@ -17,7 +17,6 @@ import (
 // cmdVolume creates or changes the record of a volume, and prints its home and epoch:
 // volume NAME [KEY=VALUE...].
 func (w *world) cmdVolume(ts *testscript.TestScript, args []string) {
-	w.raiseLevel()
 	v, write := &object.Volume{ID: "id-" + args[0], Name: args[0]}, (*store.Tx).Create
 	if old := volumes.Named(w.store.Snapshot(), args[0]); old != nil {
 		v, write = object.Copy(old), (*store.Tx).Update
@@ -55,14 +54,5 @@ func amendVolume(ts *testscript.TestScript, v *object.Volume, arg string) {
 		v.Rival = value
 	default:
 		ts.Fatalf("unknown part of a volume: %q", arg)
-	}
-}
-
-func (w *world) raiseLevel() {
-	if c := w.store.Snapshot().Cluster(); c.Format < object.CurrentFormat {
-		c = object.Copy(c)
-		c.Format = object.CurrentFormat
-		w.store.Write(w.t, func(tx *store.Tx) { tx.Update(c) })
-		synctest.Wait()
 	}
 }

@@ -107,7 +107,7 @@ func (w *world) resource(ts *testscript.TestScript, m *machine, k, v string) {
 	var err error
 	switch k {
 	case "disk":
-		labels := maps.Clone(m.description.Engine.Labels) // the agent has the former ones
+		labels := object.WithFormat(m.description.Engine.Labels) // a copy: the agent has the former ones
 		labels[labelspec.FailedDisk] = "/volumes is gone"
 		labels[labelspec.FailedVolumes] = labelspec.AllVolumes
 		if v != "failed" {
@@ -119,8 +119,6 @@ func (w *world) resource(ts *testscript.TestScript, m *machine, k, v string) {
 		m.description.Resources.NanoCPUs, err = strconv.ParseInt(v+"000000000", 10, 64)
 	case "memory":
 		m.description.Resources.MemoryBytes, err = units.RAMInBytes(v)
-	case "format":
-		m.description.Engine.Labels = map[string]string{labelspec.Format: v}
 	default:
 		ts.Fatalf("unknown resource %q", k)
 	}

@@ -22,8 +22,6 @@ import (
 
 const (
 	machinePath = "/machine"
-	// machineFormat is the format level of the first version that reports its machine.
-	machineFormat object.Format = 6
 	// maxAddresses and maxRouted limit a report.
 	maxAddresses = 6
 	maxRouted    = 256
@@ -79,7 +77,7 @@ func (b *machines) addresses(node string) (all []string) {
 func (b *machines) awaitsReport(snap *store.Snapshot, began, now time.Time) bool {
 	for n := range snap.Nodes.All() {
 		_, reported := b.get(n.ID)
-		able := n.Status.State != swarm.NodeStateDown && object.FormatOf(&n.Description) >= machineFormat
+		able := n.Status.State != swarm.NodeStateDown
 		recent := now.Sub(began) < reportWait || now.Sub(n.CreatedAt).Abs() < reportWait
 		if !reported && able && recent {
 			return true

@@ -61,7 +61,7 @@ func (c *Checker) CheckReboot() error { return refusal(obstacles(c.now())) }
 // CheckSystem is [Checker.CheckReboot] for a start of the system that has this initramfs.
 func (c *Checker) CheckSystem(initramfs io.Reader) error {
 	f := c.now()
-	if f.swarmLevel > object.BaseFormat {
+	if isManager := f.swarmLevel > 0; isManager {
 		// A system that cannot be read does not boot either, and the machine then returns to this one by itself.
 		if level, err := osimage.LevelOf(initramfs, uint(f.swarmLevel)); err == nil {
 			f.systemLevel = object.Format(level)

@@ -23,8 +23,6 @@ const (
 	missed = 2
 	// maxListed limits the nodes in a [ReportList], so that it fits into one reply.
 	maxListed = 60
-	// firstFormat is the format level of the first version that sends reports.
-	firstFormat object.Format = 3
 )
 
 // Report is what a node sends.
@@ -106,11 +104,10 @@ func (b *Board) Put(s *store.Snapshot, node string, r *Report, now time.Time) *R
 
 func acceptedOf(s *store.Snapshot, n *object.Node) []object.Acceptance {
 	c := s.Cluster()
-	if c == nil || object.FormatOf(&n.Description) < problems.AcceptFormat {
+	if c == nil {
 		return nil
 	}
-	own := slices.DeleteFunc(slices.Clone(c.Accepted), func(a object.Acceptance) bool { return a.Node == "" || a.Node != n.Description.Hostname })
-	return problems.AcceptancesAt(object.FormatOf(&n.Description), own)
+	return slices.DeleteFunc(slices.Clone(c.Accepted), func(a object.Acceptance) bool { return a.Node == "" || a.Node != n.Description.Hostname })
 }
 
 // List returns the nodes of s that have something to show.
@@ -140,8 +137,6 @@ func judge(n *object.Node, last received, patience time.Duration, now time.Time)
 	switch {
 	case n.Status.State != swarm.NodeStateReady:
 		r.Outdated = true
-	case object.FormatOf(&n.Description) < firstFormat:
-		return problems.Report{NodeID: n.ID, Unable: true}
 	case last.at.IsZero() || r.Age > patience:
 		r.Outdated = true
 		r.Silent = now.Sub(time.Unix(0, n.StateSince)).Abs() > minInterval

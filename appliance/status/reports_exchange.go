@@ -13,7 +13,6 @@ import (
 	"skep/pki"
 	"skep/store"
 	"skep/store/homes"
-	"skep/store/object"
 	"skep/store/pace"
 )
 
@@ -85,7 +84,7 @@ func (e *Exchange) takeReport(ctx context.Context, from pki.Node, r *Report) (*R
 }
 
 // listReports returns the nodes' reports and the start times of the swarm's problems while this node leads.
-func (e *Exchange) listReports(ctx context.Context, from pki.Node, _ *struct{}) (*ReportList, error) {
+func (e *Exchange) listReports(ctx context.Context, _ pki.Node, _ *struct{}) (*ReportList, error) {
 	s, err := e.leaderState()
 	if err != nil {
 		return nil, err
@@ -97,11 +96,6 @@ func (e *Exchange) listReports(ctx context.Context, from pki.Node, _ *struct{}) 
 	f.Reports = problems.Reports{Nodes: list.Nodes, More: list.More}
 	problems.Shared(f)
 	list.Starts = e.Memory.Shared()
-	if caller, ok := s.Nodes.Get(from.ID); ok && object.FormatOf(&caller.Description) < problems.CodesFormat {
-		for i, r := range list.Nodes {
-			list.Nodes[i].Problems = problems.WithoutCodes(r.Problems)
-		}
-	}
 	return list, nil
 }
 

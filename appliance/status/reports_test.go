@@ -23,7 +23,7 @@ import (
 func TestBoard_ShowsProblemsAndSilence(t *testing.T) {
 	now, s := time.Unix(1e9, 0), storetest.New(t)
 	s.Write(t, func(tx *store.Tx) {
-		for _, id := range []string{"down", "full", "joined", "mute", "old", "stopped", "well"} {
+		for _, id := range []string{"down", "full", "joined", "mute", "stopped", "well"} {
 			n := &object.Node{StateSince: now.Add(-time.Hour).UnixNano()}
 			n.ID, n.Status.State = id, swarm.NodeStateReady
 			n.Description.Engine.Labels = object.WithFormat(nil)
@@ -32,8 +32,6 @@ func TestBoard_ShowsProblemsAndSilence(t *testing.T) {
 				n.Status.State = swarm.NodeStateDown
 			case "joined":
 				n.StateSince = now.UnixNano()
-			case "old":
-				n.Description.Engine.Labels = nil
 			}
 			tx.Create(n)
 		}
@@ -49,7 +47,6 @@ func TestBoard_ShowsProblemsAndSilence(t *testing.T) {
 		{NodeID: "down", Problems: full, Age: time.Hour, Outdated: true},
 		{NodeID: "full", Problems: full, Age: time.Second},
 		{NodeID: "mute", Outdated: true, Silent: true},
-		{NodeID: "old", Unable: true},
 		{NodeID: "stopped", Age: time.Minute, Outdated: true, Silent: true},
 	}}
 	if diff := cmp.Diff(want, b.List(s.Snapshot(), now)); diff != "" {

@@ -98,7 +98,7 @@ type Access struct {
 	unsaved, unenforced bool
 	// enforced is the view that the listeners were last given.
 	enforced View
-	// isKept is set once the record has a file. A swarm below [object.AccessFormat] needs none.
+	// isKept is set once the record has a file. A view without a stamp needs none.
 	isKept bool
 
 	mu    sync.Mutex
@@ -122,8 +122,8 @@ type accessState struct {
 	wanted time.Time
 	// awaited is the latest deadline of the requests that wait for that answer.
 	awaited time.Time
-	// tried limits requests to one wait for the leader per session, while the swarm is below
-	// [object.AccessFormat]. It is the session count at the last such wait plus one, so zero means never.
+	// tried limits requests to one wait for the leader per session, while the view has no
+	// stamp. It is the session count at the last such wait plus one, so zero means never.
 	tried uint64
 	// claimed are the addresses in the last question that was answered.
 	claimed []string

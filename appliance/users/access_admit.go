@@ -68,7 +68,7 @@ func (a *Access) hasCurrentRevocations(ctx context.Context, wait time.Duration) 
 	case s.View.Sole: // the only manager makes all revocations itself
 		return true
 	case !s.mustAsk():
-		// Below [object.AccessFormat] no request is refused. The node still asks once in each session,
+		// While the view has no stamp, no request is refused. The node still asks once in each session,
 		// because the format level may have been raised while it was away.
 		if s.tried != sessions+1 {
 			a.await(ctx, recently, shortPatience)

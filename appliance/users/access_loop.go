@@ -8,7 +8,6 @@ import (
 	"github.com/containerd/errdefs"
 
 	"skep/store"
-	"skep/store/object"
 	"skep/store/pace"
 	"skep/store/tunnel"
 )
@@ -29,7 +28,7 @@ const (
 )
 
 // Run keeps the node's view current until ctx ends. It asks the leader only when a request needs
-// that, or when the view has changed. Below [object.AccessFormat] it has no timer.
+// that, or when the view has changed. It has no timer while the view has no stamp.
 func (a *Access) Run(ctx context.Context) error {
 	m := *a.member.Load()
 	for {
@@ -196,12 +195,12 @@ func (a *Access) Expect(stamp string) {
 	}
 }
 
-// Watch runs on a manager until ctx ends. It wakes [Access.Run] when the swarm reaches
-// [object.AccessFormat], because Run has no timer below that level.
+// Watch runs on a manager until ctx ends. It wakes [Access.Run] at each change while the view has no stamp,
+// because Run has no timer then.
 func (a *Access) Watch(ctx context.Context, p store.Proposer) error {
 	for {
 		changes := p.Since(p.Snapshot().Index)
-		if changes.Snapshot.Cluster().Level() >= object.AccessFormat && a.current().View.Stamp == "" {
+		if a.current().View.Stamp == "" {
 			pace.Signal(a.wake)
 		}
 		select {

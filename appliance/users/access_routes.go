@@ -22,9 +22,6 @@ import (
 // Before a user's certificate is of any use, the nodes must trust the authority that signed it, listen on TCP, and
 // have certificates that the user's client trusts. These settings are the swarm's access ([object.Access]). "skep
 // credentials" sets them through the routes in this file, and the leader passes them on to the nodes.
-//
-// Below [object.AccessFormat] the swarm cannot store them. The client then gets the authority's certificate, and
-// writes it into each node's file instead.
 
 // maxAccessList limits each list of the swarm's access.
 const maxAccessList = 256
@@ -74,8 +71,7 @@ func planAccess(tx *store.Tx, req api.AccessRequest) (reply api.AccessReply, err
 	secret := authorityIn(s)
 	// The swarm has signed users, but the settings that their clients rely on are only in node files.
 	reply.Orphaned = secret != nil && c.Access == nil
-	reply.Raised = req.Create && c.Level() < object.AccessFormat && allNodesHave(s, object.AccessFormat)
-	isPossible := (c.Level() >= object.AccessFormat || reply.Raised) && !s.Rehearsal()
+	isPossible := !s.Rehearsal()
 	switch {
 	case req.Create && isPossible:
 		if secret, err = ensureAuthority(tx); err != nil {
@@ -85,9 +81,6 @@ func planAccess(tx *store.Tx, req api.AccessRequest) (reply api.AccessReply, err
 			return reply, err
 		}
 		tx.Update(c)
-		if err = tx.Require(object.AccessFormat); err != nil {
-			return reply, err
-		}
 	case !isPossible || reply.Orphaned:
 		return reply, nil
 	case c.Access == nil: // there are no users yet
@@ -99,16 +92,6 @@ func planAccess(tx *store.Tx, req api.AccessRequest) (reply api.AccessReply, err
 	reply.Authority, reply.ClientCAs = certificateOf(secret), c.Access.ClientCAs
 	reply.ServerCA, reply.Hosts, reply.Port = string(c.Access.ServerCA), c.Access.Hosts, c.Access.Port
 	return reply, nil
-}
-
-// allNodesHave reports whether the level can be raised, and would leave no worker without the swarm's users.
-func allNodesHave(s *store.Snapshot, level object.Format) bool {
-	for n := range s.Nodes.All() {
-		if object.FormatOf(&n.Description) < level {
-			return false
-		}
-	}
-	return len(s.Behind(level)) == 0
 }
 
 // withRequest merges a request into old, the swarm's stored access, and validates the result. secret has the

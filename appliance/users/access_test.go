@@ -38,7 +38,7 @@ func TestAdmit_OnlyAdminsWhileTheNodeCannotKnow(t *testing.T) {
 		},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			s := newSwarm(t, 3, "m1", "m2")
+			s := newSwarm(t, "m1", "m2")
 			s.share()
 			n := s.node("m2").unlock(config.Admin{})
 			if !n.admits(admin.Viewer, work) {
@@ -70,7 +70,7 @@ func TestAdmit_OnlyAdminsWhileTheNodeCannotKnow(t *testing.T) {
 
 func TestAdmit_LearnsAMissedRevocationFirst(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newSwarm(t, 3, "m1", "w1")
+		s := newSwarm(t, "m1", "w1")
 		s.share()
 		n := s.node("w1").unlock(config.Admin{})
 		n.isCut.Store(true)
@@ -90,27 +90,19 @@ func TestAdmit_LearnsAMissedRevocationFirst(t *testing.T) {
 }
 
 func TestAdmit_RefusesNobodyWhereNothingCanBeMissed(t *testing.T) {
-	for name, c := range map[string]struct {
-		level object.Format
-		nodes []string
-	}{
-		"below the level":  {level: 4, nodes: []string{"m1", "m2"}},
-		"the only manager": {level: 5, nodes: []string{"m1", "w1"}},
-	} {
-		synctest.Test(t, func(t *testing.T) {
-			n := newSwarm(t, c.level, c.nodes...).node("m1").unlock(config.Admin{})
-			n.isCut.Store(true)
-			<-time.After(lease)
-			if !n.admits(admin.Viewer, work) || !n.restart().admits(admin.Viewer, work) {
-				t.Errorf("%s: refused", name)
-			}
-		})
-	}
+	synctest.Test(t, func(t *testing.T) {
+		n := newSwarm(t, "m1", "w1").node("m1").unlock(config.Admin{})
+		n.isCut.Store(true)
+		<-time.After(lease)
+		if !n.admits(admin.Viewer, work) || !n.restart().admits(admin.Viewer, work) {
+			t.Error("the only manager refuses")
+		}
+	})
 }
 
 func TestAccess_EndsWithTheMembershipOrTheSecret(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newSwarm(t, 3, "m1", "w1", "w2")
+		s := newSwarm(t, "m1", "w1", "w2")
 		first := s.share()
 		leaving, staying := s.node("w1").unlock(config.Admin{}), s.node("w2").unlock(config.Admin{})
 		if leaving.restart().enforced.Load().Authority != first.Authority {
@@ -134,7 +126,7 @@ func TestAccess_EndsWithTheMembershipOrTheSecret(t *testing.T) {
 
 func TestProblems_NameARevocationThatARestoreHasLost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newSwarm(t, 5, "m1", "w1")
+		s := newSwarm(t, "m1", "w1")
 		n := s.node("w1").unlock(config.Admin{})
 		lostAfter := func(revoked map[string]int64) []problems.Problem {
 			s.changeCluster(func(c *object.Cluster) { c.Revoked = revoked })
@@ -152,7 +144,7 @@ func TestProblems_NameARevocationThatARestoreHasLost(t *testing.T) {
 }
 
 func TestReply_LetsNoWorkerPassForAManager(t *testing.T) {
-	s := newSwarm(t, 3, "m1", "w1")
+	s := newSwarm(t, "m1", "w1")
 	s.share("203.0.113.1", "swarm")
 	s.changeNode("m1", func(n *object.Node) { n.DataPath = "192.168.0.1" })
 	for _, c := range []struct {
@@ -205,7 +197,7 @@ func TestExtend_TakesNothingFromTheNodeFile(t *testing.T) {
 func TestAccess_TheAdminWhoMakesANodeLeaveKeepsIt(t *testing.T) {
 	for _, id := range []string{"m2", "w1"} {
 		synctest.Test(t, func(t *testing.T) {
-			s := newSwarm(t, 3, "m1", "m2", "w1")
+			s := newSwarm(t, "m1", "m2", "w1")
 			s.share()
 			n := s.node(id).unlock(config.Admin{})
 			admits := func(user, path string) bool {
@@ -231,7 +223,7 @@ func TestAccess_TheAdminWhoMakesANodeLeaveKeepsIt(t *testing.T) {
 
 func TestAccess_ARefusedLeaveIsForgotten(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newSwarm(t, 3, "m1", "w1")
+		s := newSwarm(t, "m1", "w1")
 		s.share()
 		n := s.node("m1").unlock(config.Admin{})
 		n.admits(admin.Admin, "POST /swarm/leave")
@@ -246,7 +238,7 @@ func TestAccess_ARefusedLeaveIsForgotten(t *testing.T) {
 func TestAccess_ADemotedManagerIsStillReachedAtItsAddress(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const public = "203.0.113.2"
-		s := newSwarm(t, 3, "m1", "m2", "w1")
+		s := newSwarm(t, "m1", "m2", "w1")
 		s.share(public)
 		answers := func(n *testNode) bool {
 			v := n.enforced.Load()

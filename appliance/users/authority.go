@@ -29,8 +29,6 @@ const (
 	// authoritySecret is the name of the secret with the authority's certificate and key. As a secret it is encrypted
 	// and on every manager, and an admin can issue certificates without holding the key.
 	authoritySecret = custody.UsersAuthority
-	// custodyLevel is the format level of the first version that denies operators access to such a secret.
-	custodyLevel = 4
 	// maxTries limits the attempts of update.
 	maxTries = 20
 )
@@ -87,11 +85,6 @@ func ensureAuthority(tx *store.Tx) (*object.Secret, error) {
 	}
 	if volumes.SecretNamed(tx.Base(), authoritySecret) != nil {
 		return nil, errkind.Errorf(errdefs.ErrConflict, "the secret name %s is reserved for Skep, but a secret with that name already exists: remove that secret", authoritySecret)
-	}
-	for n := range tx.Base().Nodes.All() {
-		if n.Spec.Role == swarm.NodeRoleManager && object.FormatOf(&n.Description) < custodyLevel {
-			return nil, errkind.Errorf(errdefs.ErrFailedPrecondition, "manager %s runs an older version of Skep: update it first", n.Description.Hostname)
-		}
 	}
 	root, err := pki.NewAuthority(api.UsersAuthorityName, x509.ExtKeyUsageClientAuth, time.Now())
 	if err != nil {

@@ -26,7 +26,7 @@ func (s testSwarm) revoke(now time.Time) time.Time {
 }
 
 func TestUsers_TheOrderOfAddAndRevokeCountsAndNotTheClocks(t *testing.T) {
-	s, now := newSwarm(t, 5, "m1"), time.Now()
+	s, now := newSwarm(t, "m1"), time.Now()
 	until := s.revoke(now.Add(2 * time.Hour)) // by a laptop whose clock is ahead
 	issued, expires := s.sign(now)
 	if !issued.After(until) || expires.Sub(now.Add(time.Hour)).Abs() > time.Second {
@@ -42,7 +42,7 @@ func TestUsers_TheOrderOfAddAndRevokeCountsAndNotTheClocks(t *testing.T) {
 }
 
 func TestUsers_AClockThatWasYearsAheadDoesNotDateLaterCertificates(t *testing.T) {
-	s, now := newSwarm(t, 5, "m1"), time.Now()
+	s, now := newSwarm(t, "m1"), time.Now()
 	s.sign(now.AddDate(2, 0, 0))
 	if until := s.revoke(now); !until.Equal(now) {
 		t.Errorf("revoked until %v", until)

@@ -11,7 +11,4 @@
 //   - takeover.go: managers copy into the state the settings that older versions kept on single nodes.
 //   - uses.go: workers tell the leader which certificates are in use.
 //   - revocation*.go: each node has a copy of the revocations, which only grows.
-//
-// Below the format level [object.AccessFormat] the state has only the secret and the revocations. Nodes then admit
-// users based only on their node files, without asking the leader.
 package users

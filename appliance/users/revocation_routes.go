@@ -113,7 +113,6 @@ func storeRevoked(ctx context.Context, s Swarm, user string, at time.Time) (*sto
 // spread gives all nodes the swarm's list. Those that have a view also bring that up to date.
 func (l *Revocations) spread(ctx context.Context, s RevokingSwarm, state *store.Snapshot) api.Revoked {
 	result, users := api.Revoked{Missed: map[string]string{}}, state.Cluster().Revoked
-	allAsk := state.Cluster().Level() >= object.AccessFormat
 	var mu sync.Mutex
 	var all errgroup.Group
 	all.SetLimit(parallel)
@@ -130,7 +129,6 @@ func (l *Revocations) spread(ctx context.Context, s RevokingSwarm, state *store.
 			defer mu.Unlock()
 			if err != nil {
 				result.Missed[cmp.Or(n.Description.Hostname, n.ID)] = err.Error()
-				allAsk = allAsk && object.FormatOf(&n.Description) >= object.AccessFormat
 			} else {
 				result.Nodes++
 			}
@@ -138,7 +136,7 @@ func (l *Revocations) spread(ctx context.Context, s RevokingSwarm, state *store.
 		})
 	}
 	_ = all.Wait() // the errors are in the result
-	result.Restricted = allAsk && len(result.Missed) > 0
+	result.Restricted = len(result.Missed) > 0
 	return result
 }
 

@@ -10,7 +10,7 @@ import (
 
 func TestAccess_AManagerWithoutALeaderEnforcesTheRevocationsOfItsReplica(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newSwarm(t, 5, "m1", "m2")
+		s := newSwarm(t, "m1", "m2")
 		n := s.node("m2").unlock(config.Admin{})
 		n.isCut.Store(true) // its replica still gets the change, as when the leader fails right after it
 		s.changeCluster(func(c *object.Cluster) { c.Revoked = map[string]int64{"bob": 5} })

@@ -39,11 +39,11 @@ type testSwarm struct {
 	t *testing.T
 }
 
-func newSwarm(t *testing.T, level object.Format, nodes ...string) testSwarm {
+func newSwarm(t *testing.T, nodes ...string) testSwarm {
 	t.Helper()
 	s := testSwarm{storetest.New(t), t}
 	s.Write(t, func(tx *store.Tx) {
-		tx.Create(&object.Cluster{ID: "swarm", Format: level})
+		tx.Create(&object.Cluster{ID: "swarm"})
 		for i, name := range nodes {
 			n := &object.Node{Node: swarm.Node{ID: name, Status: swarm.NodeStatus{State: swarm.NodeStateReady, Addr: "10.0.0." + string(rune('1'+i))}}}
 			n.Description.Hostname, n.Description.Engine.Labels = name, object.WithFormat(nil)

@@ -51,7 +51,7 @@ type holdings struct {
 // takeOver returns a copy of the cluster object with a manager's holdings merged in, or nil if nothing changes.
 func takeOver(s *store.Snapshot, h holdings, now time.Time) *object.Cluster {
 	c := s.Cluster()
-	if c.Level() < object.AccessFormat || s.Rehearsal() {
+	if c == nil || s.Rehearsal() {
 		return nil
 	}
 	access := c.Access

@@ -4,7 +4,6 @@ import (
 	"crypto/x509"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -12,7 +11,6 @@ import (
 	"skep/admin/api"
 	"skep/admin/config"
 	"skep/store"
-	"skep/store/object"
 )
 
 // releasedList is a file admin-users of release b7c84e69.
@@ -32,16 +30,12 @@ func admitsAll(*x509.Certificate) bool { return true }
 
 func TestTakeOver_BringsWhatAReleasedManagerHadToALaterOne(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newSwarm(t, 4, "m1", "m2", "w1")
+		s := newSwarm(t, "m1", "m2", "w1")
 		server, laptop, authority := newAuthority(t, "nodes"), newAuthority(t, "laptop"), s.signed()
 		s.node("w1").unlock(fileWith(newAuthority(t, "a worker's"), authority))
 		old, later := s.node("m1"), s.node("m2").unlock(config.Admin{})
 		must(t, os.WriteFile(filepath.Join(old.dir, "admin-users"), []byte(releasedList), 0o600))
 		old.restart().unlock(fileWith(server, laptop.cert, authority))
-		if c := s.Snapshot().Cluster(); object.Needs(c) > 4 {
-			t.Fatalf("a loop has raised the level: %+v", c)
-		}
-		s.changeCluster(func(c *object.Cluster) { c.Format = object.AccessFormat })
 		old.report()
 		later.report()
 		got, port := later.enforced.Load().Extend(config.Admin{})
@@ -62,7 +56,7 @@ func TestTakeOver_BringsWhatAReleasedManagerHadToALaterOne(t *testing.T) {
 
 func TestTakeOver_FollowsOnlyAChangeOfTheSharedSection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newSwarm(t, 5, "m1", "m2")
+		s := newSwarm(t, "m1", "m2")
 		first, second, foreign := newAuthority(t, "first"), newAuthority(t, "second"), newAuthority(t, "foreign")
 		m1 := s.node("m1").unlock(fileWith(first, first.cert))
 		m2 := s.node("m2").unlock(config.Admin{})
@@ -91,7 +85,7 @@ func TestTakeOver_FollowsOnlyAChangeOfTheSharedSection(t *testing.T) {
 
 func TestTakeOver_DoesNotHideThatAnOldBackupLacksTheContexts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newSwarm(t, 5, "m1")
+		s := newSwarm(t, "m1")
 		s.signed()
 		other := newAuthority(t, "other")
 		n := s.node("m1").unlock(fileWith(other, other.cert))
@@ -102,22 +96,9 @@ func TestTakeOver_DoesNotHideThatAnOldBackupLacksTheContexts(t *testing.T) {
 	})
 }
 
-func TestPlanAccess_RaisesTheLevelOnlyIfAllNodesHaveIt(t *testing.T) {
-	s := newSwarm(t, 4, "m1", "w1")
-	s.changeNode("w1", func(n *object.Node) { n.Description.Engine.Labels = nil })
-	if reply := s.share(); reply.Shared || s.Snapshot().Cluster().Level() != 4 || Stamp(s.Snapshot(), "w1") != "" {
-		t.Errorf("with an old worker: %+v", reply)
-	}
-	s.changeNode("w1", func(n *object.Node) { n.Description.Engine.Labels = object.WithFormat(nil) })
-	first, again := s.share("a"), s.share("b")
-	if !first.Raised || again.Raised || again.ServerCA != first.ServerCA || !slices.Equal(again.Hosts, []string{"a", "b"}) {
-		t.Errorf("got %+v, and then %+v", first, again)
-	}
-}
-
 func TestTakeOver_WaitsUntilAChangeOfTheFileIsKept(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newSwarm(t, 5, "m1")
+		s := newSwarm(t, "m1")
 		own := newAuthority(t, "own")
 		m1 := s.node("m1").unlock(fileWith(own, own.cert))
 		m1.report()
@@ -148,7 +129,7 @@ func TestExtend_LeavesAPortClosedThatAnAdminHasClosed(t *testing.T) {
 
 func TestProblems_NameAnEncryptedManagerThatNobodyCouldUnlock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newSwarm(t, 5, "m1")
+		s := newSwarm(t, "m1")
 		m1 := s.node("m1")
 		m1.cfg.Encrypted = true
 		s.share()

@@ -53,8 +53,8 @@ type Answer struct {
 
 // View is what one node is told about the swarm's users. Certificates and keys are in PEM.
 type View struct {
-	// Stamp changes with the other fields. It is empty below [object.AccessFormat], where a view has
-	// only Revoked.
+	// Stamp changes with the other fields. A leader of 1.2.0 leaves it empty while its swarm is below format
+	// level 5, and the view then has only Revoked.
 	Stamp   string
 	Revoked map[string]int64
 	// Sole is set for the only manager, which cannot miss a revocation.
@@ -110,11 +110,10 @@ func (v *View) certify(serverCA []byte, now time.Time) error {
 	return err
 }
 
-// Stamp returns the stamp of a node's view. It is empty if the node's version has no views.
+// Stamp returns the stamp of a node's view. It is empty for an unknown node.
 func Stamp(s *store.Snapshot, node string) string {
 	n, ok := s.Nodes.Get(node)
-	knowsViews := ok && object.FormatOf(&n.Description) >= object.AccessFormat
-	if !knowsViews || s.Cluster() == nil {
+	if !ok || s.Cluster() == nil {
 		return ""
 	}
 	return viewOf(s, n, time.Now()).Stamp
@@ -124,9 +123,6 @@ func Stamp(s *store.Snapshot, node string) string {
 func viewOf(s *store.Snapshot, n *object.Node, now time.Time) View {
 	c := s.Cluster()
 	v := View{Revoked: c.Revoked}
-	if c.Level() < object.AccessFormat {
-		return v
-	}
 	isManager := n.Spec.Role == swarm.NodeRoleManager
 	v.Sole = isManager && len(slices.Collect(s.Managers())) == 1
 	// A worker's certificate differs each time it is signed, so it cannot be part of the stamp. Its authority and the

@@ -7,8 +7,7 @@ import (
 )
 
 // These messages configure a node's HTTP proxy, which passes the requests for a host name and a path to a service.
-// The leader sends each as an [EdgeFact] in the node's view of the networks. A tag format:"4" marks a field that only
-// nodes of that format level can decode.
+// The leader sends each as an [EdgeFact] in the node's view of the networks.
 
 // Proxy tells a node to run the proxy.
 type Proxy struct {
@@ -16,9 +15,9 @@ type Proxy struct {
 	Trusted []netip.Prefix `cbor:"1,keyasint,omitempty"`
 	// Balancers send the PROXY protocol. HealthPath is where they can check the proxy. LogSize limits the access
 	// log. A node below format level 4 is not sent these.
-	Balancers  []netip.Prefix `cbor:"2,keyasint,omitempty" format:"4"`
-	HealthPath string         `cbor:"3,keyasint,omitempty" format:"4"`
-	LogSize    int64          `cbor:"4,keyasint,omitempty" format:"4"`
+	Balancers  []netip.Prefix `cbor:"2,keyasint,omitempty"`
+	HealthPath string         `cbor:"3,keyasint,omitempty"`
+	LogSize    int64          `cbor:"4,keyasint,omitempty"`
 }
 
 // ServiceRoutes are the HTTP routes of a service. Their backends are the service's endpoints on the routing mesh.

@@ -40,7 +40,7 @@ type Message struct {
 	Networks        *Networks        `cbor:"14,keyasint,omitempty"`
 	NetworksApplied *NetworksApplied `cbor:"15,keyasint,omitempty"`
 	IPsecKeys       *IPsecKeys       `cbor:"16,keyasint,omitempty"`
-	Drained         *Drained         `cbor:"20,keyasint,omitempty" format:"5"`
+	Drained         *Drained         `cbor:"20,keyasint,omitempty"`
 }
 
 // Hello opens a session.
@@ -144,7 +144,7 @@ type Describe struct {
 	Boot     string
 	// TunnelKey is the node's public key for WireGuard. It is sent only after this session has said that
 	// the swarm uses that, because an earlier manager could not read it.
-	TunnelKey string `cbor:",omitempty" format:"5"`
+	TunnelKey string `cbor:",omitempty"`
 }
 
 // Leave reports that the node leaves the swarm. The manager ends the session.

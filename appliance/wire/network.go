@@ -29,7 +29,7 @@ type NetworkItem struct {
 	Endpoint *Endpoint       `cbor:"3,keyasint,omitempty"`
 	Host     *Host           `cbor:"4,keyasint,omitempty"`
 	Gone     bool            `cbor:"5,keyasint,omitempty"`
-	Edge     *EdgeFact       `cbor:"6,keyasint,omitempty" format:"3"`
+	Edge     *EdgeFact       `cbor:"6,keyasint,omitempty"`
 
 	encoded []byte // see Encoded
 }
@@ -46,7 +46,7 @@ type Network struct {
 	Ingress   bool     `cbor:"7,keyasint,omitempty"`
 	Encrypted bool     `cbor:"8,keyasint,omitempty"`
 	// Shown is nil for a node below level 5, and if the item would be too large with it.
-	Shown *NetworkShown `cbor:"9,keyasint,omitempty" format:"5"`
+	Shown *NetworkShown `cbor:"9,keyasint,omitempty"`
 }
 
 // NetworkShown is what a worker's API shows of a network, besides what the node needs itself.
@@ -127,7 +127,7 @@ type Host struct {
 	// Down: the node is down by the managers' view. No connections are to be sent to it.
 	Down bool `cbor:"4,keyasint,omitempty"`
 	// Tunnel is set for all hosts or for none. If it is, Address is inside the tunnel, and no network is Encrypted.
-	Tunnel TunnelEnd `cbor:"5,keyasint,omitzero" format:"5"`
+	Tunnel TunnelEnd `cbor:"5,keyasint,omitzero"`
 }
 
 // Tunneled reports whether the node's traffic goes through WireGuard.

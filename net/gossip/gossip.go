@@ -122,14 +122,12 @@ func (g *Gossip) Set(s State) {
 	pace.Signal(g.changed)
 }
 
-// Peer returns a listed node's address, and the version of its program if it was seen alive.
-func (g *Gossip) Peer(node string) (addr netip.Addr, version string) {
+// Addr returns a listed node's address.
+func (g *Gossip) Addr(node string) (addr netip.Addr) {
 	if p := g.running.Load(); p != nil {
 		addr = p.peers.Load().addr[node]
 	}
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	return addr, g.versions[node]
+	return addr
 }
 
 // VersionOf returns the version of a node's program, or "" unless the node seems alive: a dead one may have been

@@ -26,7 +26,7 @@ const (
 type Question struct {
 	Node string
 	Addr netip.Addr
-	// NoKeeper is set if the node's version predates the keeper.
+	// NoKeeper is set if the node may have no keeper, as one without containers.
 	NoKeeper bool
 	// Containers are IDs. Without any, the question is about all containers of the node.
 	Containers []string

@@ -14,15 +14,9 @@ import (
 	"skep/store/object"
 )
 
-// format is the level of the versions that can hold an address.
-const format object.Format = 3
-
 // Unable returns why a node can hold no address at all, as a predicate; "" if it can.
 func Unable(s *store.Snapshot, n *object.Node) string {
-	switch {
-	case object.FormatOf(&n.Description) < format:
-		return "runs a version of Skep that does not support floating IPs"
-	case s.BeyondMesh(n.ID):
+	if s.BeyondMesh(n.ID) {
 		return "is not in the routing mesh, which has reached its node limit"
 	}
 	return ""

@@ -12,10 +12,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/containerd/errdefs"
-
 	"skep/store"
-	"skep/store/errkind"
 	"skep/store/httpspec"
 	"skep/store/object"
 )
@@ -77,11 +74,6 @@ func KeepGuarded(tx *store.Tx, old, next *object.Service) error {
 		if len(lost) == 0 || isRemoved {
 			continue
 		}
-		if behind := s.Behind(authPathsFormat); s.Cluster().Level() < authPathsFormat && len(behind) > 0 {
-			return errkind.Errorf(errdefs.ErrFailedPrecondition,
-				"service %s uses a route of %s for forward-auth, and without that route it would authenticate against another route of the same host. Change or remove %[1]s first",
-				svc.Spec.Name, old.Spec.Name)
-		}
 		// The changed service may be guarded by its own route. The caller writes next in that case.
 		guarded := next
 		if svc.ID != old.ID {
@@ -98,9 +90,6 @@ func KeepGuarded(tx *store.Tx, old, next *object.Service) error {
 	}
 	return nil
 }
-
-// authPathsFormat is the level of [object.Service.AuthPaths].
-const authPathsFormat object.Format = 5
 
 // lostPaths finds the guarded routes whose authorizer would be served by a route with a shorter path after a change. It
 // maps their authorizer URLs to the paths that served them before.

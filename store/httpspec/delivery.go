@@ -22,13 +22,13 @@ const (
 
 // Delivery has the settings of a route that need format level 5.
 type Delivery struct {
-	Compress bool `cbor:"22,keyasint,omitempty" json:",omitempty" format:"5"`
+	Compress bool `cbor:"22,keyasint,omitempty" json:",omitempty"`
 	// Rate is how many requests a client may make in RatePeriod; 0 for any number.
-	Rate       int           `cbor:"23,keyasint,omitempty" json:",omitempty" format:"5"`
-	RatePeriod time.Duration `cbor:"24,keyasint,omitempty" json:",omitempty" format:"5"`
+	Rate       int           `cbor:"23,keyasint,omitempty" json:",omitempty"`
+	RatePeriod time.Duration `cbor:"24,keyasint,omitempty" json:",omitempty"`
 	// Maintenance is the text of a page that all clients but those in MaintenanceAllow get in place of the site.
-	Maintenance      string         `cbor:"25,keyasint,omitempty" json:",omitempty" format:"5"`
-	MaintenanceAllow []netip.Prefix `cbor:"26,keyasint,omitempty" json:",omitempty" format:"5"`
+	Maintenance      string         `cbor:"25,keyasint,omitempty" json:",omitempty"`
+	MaintenanceAllow []netip.Prefix `cbor:"26,keyasint,omitempty" json:",omitempty"`
 
 	// labelled is set if the route has a label for any of these fields, even one with the default value. A manager of
 	// level 4 would refuse that label as unknown.

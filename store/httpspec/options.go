@@ -16,23 +16,23 @@ import (
 // Options are the settings of a route that need format level 4.
 type Options struct {
 	// HTTPS is set if the tasks speak TLS.
-	HTTPS bool `cbor:"12,keyasint,omitempty" json:",omitempty" format:"4"`
+	HTTPS bool `cbor:"12,keyasint,omitempty" json:",omitempty"`
 	// RequestHeaders and ResponseHeaders replace those of the client and of the task.
-	RequestHeaders  []Header `cbor:"13,keyasint,omitempty" json:",omitempty" format:"4"`
-	ResponseHeaders []Header `cbor:"14,keyasint,omitempty" json:",omitempty" format:"4"`
+	RequestHeaders  []Header `cbor:"13,keyasint,omitempty" json:",omitempty"`
+	ResponseHeaders []Header `cbor:"14,keyasint,omitempty" json:",omitempty"`
 	// HSTS is the value of Strict-Transport-Security.
-	HSTS string `cbor:"15,keyasint,omitempty" json:",omitempty" format:"4"`
+	HSTS string `cbor:"15,keyasint,omitempty" json:",omitempty"`
 	// Sticky is the SameSite attribute of the cookie that keeps a client with its task; empty for no cookie.
-	Sticky string `cbor:"16,keyasint,omitempty" json:",omitempty" format:"4"`
+	Sticky string `cbor:"16,keyasint,omitempty" json:",omitempty"`
 	// AuthHost and AuthTarget are the URL of forward authentication, which the proxy asks whether to admit each request.
 	// The target is a path, and may have a query. AuthHeaders are copied from the answer to the request.
-	AuthHost    string   `cbor:"17,keyasint,omitempty" json:",omitempty" format:"4"`
-	AuthTarget  string   `cbor:"18,keyasint,omitempty" json:",omitempty" format:"4"`
-	AuthHeaders []string `cbor:"19,keyasint,omitempty" json:",omitempty" format:"4"`
+	AuthHost    string   `cbor:"17,keyasint,omitempty" json:",omitempty"`
+	AuthTarget  string   `cbor:"18,keyasint,omitempty" json:",omitempty"`
+	AuthHeaders []string `cbor:"19,keyasint,omitempty" json:",omitempty"`
 	// Check is a path, possibly with a query, that a new task must answer with a status below 400 before it gets
 	// traffic. Unjudged keeps errors on this route from failing an update. The proxy ignores both.
-	Check    string `cbor:"20,keyasint,omitempty" json:",omitempty" format:"4"`
-	Unjudged bool   `cbor:"21,keyasint,omitempty" json:",omitempty" format:"4"`
+	Check    string `cbor:"20,keyasint,omitempty" json:",omitempty"`
+	Unjudged bool   `cbor:"21,keyasint,omitempty" json:",omitempty"`
 
 	// given is set if the route has a label for any of these fields, even one with the default value. A manager of level
 	// 3 would refuse that label as unknown.

@@ -9,7 +9,7 @@ type Acceptance struct {
 	Kind, What, Node string
 	// Since is when the problem began, and Code its code. They show whether it has ended and returned, or has changed.
 	Since int64
-	Code  string `cbor:",omitempty" format:"6"`
+	Code  string `cbor:",omitempty"`
 	// Statement is a hash of its text without the numbers, for where there is no code.
 	Statement string
 	// By is the user, and At when the user accepted it.

@@ -3,9 +3,6 @@ package object
 // Users reach the API over TCP with client certificates. The swarm stores the authorities and the list of users, so that
 // every manager accepts the same users. A context is a user's saved connection to the swarm, as in "docker context".
 
-// AccessFormat is the format level from which the swarm stores [Access] and its users.
-const AccessFormat Format = 5
-
 // Access is what a node needs, beyond its node file, to serve the swarm's users on TCP.
 // Certificates and keys are in PEM.
 type Access struct {

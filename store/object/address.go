@@ -8,7 +8,7 @@ const KindAddress Kind = "address"
 // Address is a floating address, which one node at a time has on its network card.
 type Address struct {
 	// ID is the IP address in its canonical form.
-	ID string `format:"3"`
+	ID string
 	swarm.Meta
 	// Constraints limit the nodes that may hold it. They are those of services.
 	Constraints []string

@@ -13,7 +13,7 @@ type BackupStatus struct {
 	Asked, Answered uint64
 	// Done and Total are the bytes of the backup that is under way, or 0. Total is an estimate, and
 	// is 0 if there is none.
-	Done, Total int64 `cbor:",omitempty" format:"4"`
+	Done, Total int64 `cbor:",omitempty"`
 	// Tried is when the last attempt ended, and Error why it failed.
 	Tried int64
 	Error string
@@ -23,29 +23,29 @@ type BackupStatus struct {
 	Emptied bool
 
 	// Failures counts the attempts that have failed since the last one that did not.
-	Failures int `cbor:",omitempty" format:"4"`
+	Failures int `cbor:",omitempty"`
 	// Accepted is the value of Asked when a user last said that the next backup is right, however
 	// small it is.
-	Accepted uint64 `cbor:",omitempty" format:"4"`
+	Accepted uint64 `cbor:",omitempty"`
 	// Damage is what was found wrong in the repository, and DamageFound when. They stay until the
 	// newest backup has been read back whole.
-	Damage      string `cbor:",omitempty" format:"4"`
-	DamageFound int64  `cbor:",omitempty" format:"4"`
+	Damage      string `cbor:",omitempty"`
+	DamageFound int64  `cbor:",omitempty"`
 	// Gone is set from when the target was found without the last backup, until that is back or a
 	// user accepts the loss.
-	Gone *GoneBackup `cbor:",omitempty" format:"4"`
+	Gone *GoneBackup `cbor:",omitempty"`
 
 	// VerifyAsked and VerifyAnswered count verifications as Asked and Answered count backups.
 	// VerifySnapshot is the ID of the backup that was asked for.
-	VerifyAsked    uint64 `cbor:",omitempty" format:"4"`
-	VerifyAnswered uint64 `cbor:",omitempty" format:"4"`
-	VerifySnapshot string `cbor:",omitempty" format:"4"`
+	VerifyAsked    uint64 `cbor:",omitempty"`
+	VerifyAnswered uint64 `cbor:",omitempty"`
+	VerifySnapshot string `cbor:",omitempty"`
 	// Reply is the outcome of the last verification that a user asked for, or nil.
-	Reply *Verification `cbor:",omitempty" format:"4"`
+	Reply *Verification `cbor:",omitempty"`
 	// Verified is the outcome of the last verification of what was then the newest backup, or nil.
-	Verified *Verification `cbor:",omitempty" format:"4"`
+	Verified *Verification `cbor:",omitempty"`
 	// Proved is the newest backup that has passed a verification, or nil.
-	Proved *Backup `cbor:",omitempty" format:"4"`
+	Proved *Backup `cbor:",omitempty"`
 }
 
 // GoneBackup is the newest of the backups that a target has lost.
@@ -103,15 +103,15 @@ type Backup struct {
 
 	// Series is the ID of the volume that was backed up. Swarm is the ID of its swarm, and Node the
 	// name of its home, if the backup records them.
-	Series string `cbor:",omitempty" format:"4"`
-	Swarm  string `cbor:",omitempty" format:"4"`
-	Node   string `cbor:",omitempty" format:"4"`
+	Series string `cbor:",omitempty"`
+	Swarm  string `cbor:",omitempty"`
+	Node   string `cbor:",omitempty"`
 	// Flaw is empty unless something is known against the backup.
-	Flaw BackupFlaw `cbor:",omitempty" format:"4"`
+	Flaw BackupFlaw `cbor:",omitempty"`
 	// Omits is a path in the service's container whose data the backup lacks, or empty.
-	Omits string `cbor:",omitempty" format:"5"`
+	Omits string `cbor:",omitempty"`
 	// Proved is when it last passed a verification, in Unix nanoseconds, or 0.
-	Proved int64 `cbor:",omitempty" format:"4"`
+	Proved int64 `cbor:",omitempty"`
 }
 
 // KindStateBackup is the kind of [StateBackup].
@@ -120,7 +120,7 @@ const KindStateBackup Kind = "state-backup"
 // StateBackup is the record of the backups of the swarm's own state to one target.
 type StateBackup struct {
 	// ID is the name of the secret that describes the target.
-	ID string `format:"3"`
+	ID string
 	swarm.Meta
 	// Chosen is set if a user asked for these backups. Otherwise they are made for as long as a
 	// volume has the target.

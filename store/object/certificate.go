@@ -9,7 +9,7 @@ const KindCertificate Kind = "certificate"
 // routes that use it until it expires. Times are in Unix nanoseconds.
 type Certificate struct {
 	// ID is Mode, a slash and Host.
-	ID string `format:"3"`
+	ID string
 	swarm.Meta
 	Host string
 	// Mode is "auto" or "internal".
@@ -31,7 +31,7 @@ type Certificate struct {
 	Failing int64
 	Order   ACMEOrder
 	// Asked is when a user asked for a renewal, until an attempt has ended.
-	Asked int64 `cbor:",omitempty" format:"4"`
+	Asked int64 `cbor:",omitempty"`
 }
 
 // ACMEOrder is an order in progress, which a new leader continues.
@@ -42,7 +42,7 @@ type ACMEOrder struct {
 	// Proxies answer a request for the challenge Token with Answer.
 	Token, Answer string
 	// Record is the name of the TXT record of a DNS challenge, and Value its text, until it is removed.
-	Record, Value string `cbor:",omitempty" format:"4"`
+	Record, Value string `cbor:",omitempty"`
 }
 
 // Kind implements [Object].

@@ -12,7 +12,7 @@ const KindStackDecisions Kind = "stack-decisions"
 // StackDecisions stores the [Decisions] of a stack.
 type StackDecisions struct {
 	// ID is the stack's name.
-	ID string `format:"6"`
+	ID string
 	swarm.Meta
 	Decisions
 	// Advised has a digest of each piece of advice that applied to the last deploy, so that the next one does not

@@ -11,9 +11,6 @@ import (
 // A task can get devices of the Container Device Interface (CDI), such as GPUs, in two ways. Labels of its container ask
 // for devices that it shares with other tasks. Generic resources reserve devices for the task alone.
 
-// DevicesFormat is the format level from which nodes give a task the CDI devices that its labels ask for.
-const DevicesFormat Format = 5
-
 // SharedDevices returns the CDI devices that the labels of a task's container ask for.
 func SharedDevices(t *swarm.TaskSpec) []container.DeviceRequest {
 	if t.ContainerSpec == nil {

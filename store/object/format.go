@@ -20,10 +20,9 @@ import (
 type Format uint
 
 const (
-	// BaseFormat is the level of versions that report none.
-	BaseFormat Format = 2
-	// FoundingFormat is the level of a new swarm: that of the previous release, whose managers can so still join it.
-	FoundingFormat Format = 5
+	// BaseFormat is the lowest level that this program writes, and that of a new swarm. The previous release reads it.
+	// State of a lower level still opens, and gets this one with the first change.
+	BaseFormat Format = 6
 	// CurrentFormat is the highest level that this program can decode.
 	CurrentFormat Format = 6
 )
@@ -36,7 +35,7 @@ func WithFormat(labels map[string]string) map[string]string {
 	return with
 }
 
-// FormatOf returns the level that a node's description reports.
+// FormatOf returns the level that a node's description reports, or [BaseFormat] if it reports none.
 func FormatOf(d *swarm.NodeDescription) Format {
 	text, reported := d.Engine.Labels[labelspec.Format]
 	if !reported {
@@ -49,7 +48,7 @@ func FormatOf(d *swarm.NodeDescription) Format {
 	return Format(level)
 }
 
-// Level returns the swarm's format level. c may be nil.
+// Level returns the format level at which the swarm's changes are written. c may be nil.
 func (c *Cluster) Level() Format {
 	if c == nil {
 		return BaseFormat
@@ -125,8 +124,8 @@ func levelOf(f reflect.StructField) Format {
 		return BaseFormat
 	}
 	level, err := strconv.ParseUint(text, 10, 16)
-	if err != nil || Format(level) > CurrentFormat {
-		panic(fmt.Sprintf("field %s has the format level %q, and the highest is %d", f.Name, text, CurrentFormat))
+	if err != nil {
+		panic(fmt.Sprintf("field %s has the invalid format level %q", f.Name, text))
 	}
 	return Format(level)
 }

@@ -94,7 +94,7 @@ func (n *Node) SetHome(h Home) {
 		n.Homes = slices.Insert(n.Homes, i, h)
 	}
 	if len(n.Homes) == 0 {
-		n.Homes = nil // an empty field needs no format level
+		n.Homes = nil // as it is decoded
 	}
 }
 

@@ -40,7 +40,7 @@ type Network struct {
 	// still use.
 	PendingDelete bool
 	// Withheld are the addresses of ended tasks that absent nodes may still send to.
-	Withheld []WithheldAddress `cbor:",omitempty" format:"4"`
+	Withheld []WithheldAddress `cbor:",omitempty"`
 }
 
 // WithheldAddress is an address that only a task of one service may get, until some nodes are back or removed.

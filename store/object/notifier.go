@@ -7,7 +7,7 @@ const KindNotifier Kind = "notifier"
 
 // Notifier is an address to which the leader posts the swarm's problems.
 type Notifier struct {
-	ID string `format:"3"`
+	ID string
 	swarm.Meta
 	Name string
 	// URL and Headers are secret.
@@ -17,7 +17,7 @@ type Notifier struct {
 	Format, Template string
 	// Heartbeat is the time between two pings, in nanoseconds, if the notifier gets those in place
 	// of problems.
-	Heartbeat int64 `cbor:",omitempty" format:"4"`
+	Heartbeat int64 `cbor:",omitempty"`
 	// Told are the problems that were posted and whose end was not. A new leader goes on from them.
 	Told []Notice
 	// Error is why the last request failed, and Failing since when they do, in Unix nanoseconds.
@@ -33,7 +33,7 @@ type Notice struct {
 	// Since is when the problem was first seen, in Unix nanoseconds.
 	Since int64
 	// About is the problem's data, for the message of its end.
-	About *NoticeData `cbor:",omitempty" format:"4"`
+	About *NoticeData `cbor:",omitempty"`
 }
 
 // NoticeData has the kind, the severity and the subject of a problem.

@@ -12,7 +12,7 @@ import (
 // Kind names a table of the store.
 type Kind string
 
-// The kinds of the base format level. A later kind is declared in the file of its type.
+// The kinds of the first release. A later kind is declared in the file of its type.
 const (
 	KindCluster              Kind = "cluster"
 	KindNode                 Kind = "node"
@@ -61,21 +61,24 @@ type Cluster struct {
 	// IPsecKeys are the master keys of encrypted networks. The keys for each pair
 	// of nodes are derived from them. Only managers have them.
 	IPsecKeys KeyRing `cbor:"TunnelKeys"`
-	// Format is the swarm's format level once it was raised. Read it with [Cluster.Level].
-	Format Format `cbor:",omitempty" format:"3"`
+	// Format is the swarm's format level. An earlier version may have stored a lower one than [BaseFormat], or none, so
+	// read it with [Cluster.Level].
+	//
+	// The tag must stay: a manager finds the level of an OS image by searching its program for such tags (package osimage).
+	Format Format `cbor:",omitempty" format:"6"`
 	// Revoked has, by user of the admin API, the time up to which that user's certificates are
 	// refused, in Unix nanoseconds.
-	Revoked map[string]int64 `cbor:",omitempty" format:"3"`
+	Revoked map[string]int64 `cbor:",omitempty"`
 	// Access is how users reach the nodes, and Users lists their certificates.
-	Access *Access `cbor:",omitempty" format:"5"`
-	Users  []User  `cbor:",omitempty" format:"5"`
+	Access *Access `cbor:",omitempty"`
+	Users  []User  `cbor:",omitempty"`
 	// Rehearsal is when this swarm was restored for practice, in Unix nanoseconds, and 0 for a real
 	// swarm. It is never cleared. Read it with store.Snapshot.Rehearsal.
-	Rehearsal int64 `cbor:",omitempty" format:"4"`
+	Rehearsal int64 `cbor:",omitempty"`
 	// Accepted has the problems that users have accepted, at most one for each key.
-	Accepted []Acceptance `cbor:",omitempty" format:"5"`
+	Accepted []Acceptance `cbor:",omitempty"`
 	// WireGuard is set if the traffic between nodes goes through a tunnel.
-	WireGuard bool `cbor:",omitempty" format:"5"`
+	WireGuard bool `cbor:",omitempty"`
 }
 
 // KeyRing holds keys that nodes share; secret. To rotate them, a new key is first
@@ -185,13 +188,10 @@ type Node struct {
 	// that time.
 	StateSince int64 // Unix nanoseconds
 	// Homes are the local data of removed services, sorted by service and slot.
-	Homes []Home `cbor:",omitempty" format:"4"`
+	Homes []Home `cbor:",omitempty"`
 	// TunnelKey is the node's public key for WireGuard, as reported by the node while the swarm uses that.
-	TunnelKey string `cbor:",omitempty" format:"5"`
+	TunnelKey string `cbor:",omitempty"`
 }
-
-// WireGuardFormat is the format level of nodes that have WireGuard.
-const WireGuardFormat Format = 5
 
 // Away reports whether the node's containers run while its process is stopped, locked or cannot connect.
 func (n *Node) Away() bool { return n.Status.State == swarm.NodeStateDisconnected }
@@ -241,25 +241,25 @@ type Service struct {
 	// Auth and PreviousAuth are the registry's credentials for Spec and PreviousSpec.
 	Auth, PreviousAuth *registry.AuthConfig
 	// Restricted and PreviousRestricted are [Revision.Restricted] for Spec and PreviousSpec.
-	Restricted, PreviousRestricted bool `cbor:",omitempty" format:"3"`
+	Restricted, PreviousRestricted bool `cbor:",omitempty"`
 	// Options and PreviousOptions are [Revision.Options] for Spec and PreviousSpec.
-	Options, PreviousOptions bool `cbor:",omitempty" format:"3"`
+	Options, PreviousOptions bool `cbor:",omitempty"`
 	// Cron is the state of a job that runs on a schedule, and else nil.
-	Cron *CronStatus `cbor:",omitempty" format:"3"`
+	Cron *CronStatus `cbor:",omitempty"`
 	// Rebalance is when a user asked to spread the tasks evenly, in Unix nanoseconds, until that is done.
-	Rebalance int64 `cbor:",omitempty" format:"3"`
+	Rebalance int64 `cbor:",omitempty"`
 	// Order and PreviousOrder are the order of start for Spec and PreviousSpec, or nil.
-	Order, PreviousOrder *StartOrder `cbor:",omitempty" format:"3"`
+	Order, PreviousOrder *StartOrder `cbor:",omitempty"`
 	// RouteOptions is set if a route has a label that the proxy of level 3 lacks, so that no leader of
 	// that level meets one.
-	RouteOptions bool `cbor:",omitempty" format:"4"`
+	RouteOptions bool `cbor:",omitempty"`
 	// RouteDelivery is the same for the labels that the proxy of level 4 lacks.
-	RouteDelivery bool `cbor:",omitempty" format:"5"`
+	RouteDelivery bool `cbor:",omitempty"`
 	// AuthPaths has, by URL of forward authentication, the path of a route that has answered it and was
 	// removed. A route with a shorter path is not asked in its place.
-	AuthPaths map[string]string `cbor:",omitempty" format:"5"`
+	AuthPaths map[string]string `cbor:",omitempty"`
 	// Devices and PreviousDevices are [Revision.Devices] for Spec and PreviousSpec.
-	Devices, PreviousDevices bool `cbor:",omitempty" format:"5"`
+	Devices, PreviousDevices bool `cbor:",omitempty"`
 }
 
 // Revision is one version of what a service's tasks run. It is written together
@@ -274,22 +274,22 @@ type Revision struct {
 	Auth     *registry.AuthConfig
 	// Restricted is set if Spec names volumes and was written without an admin's rights. A node
 	// then refuses a task that would get a volume with mount options.
-	Restricted bool `cbor:",omitempty" format:"3"`
+	Restricted bool `cbor:",omitempty"`
 	// Routed are the ports that the HTTP proxy may reach, sorted. Tasks with such ports are on the
 	// routing mesh.
-	Routed []uint16 `cbor:",omitempty" format:"3"`
+	Routed []uint16 `cbor:",omitempty"`
 	// Options is set if the container's labels give it options of docker run, and their values and
 	// the rights to them were checked. Without it those labels have no effect.
-	Options bool `cbor:",omitempty" format:"3"`
+	Options bool `cbor:",omitempty"`
 	// Bound limits published ports to addresses.
-	Bound []labelspec.Binding `cbor:",omitempty" format:"3"`
+	Bound []labelspec.Binding `cbor:",omitempty"`
 	// PreDeploy marks the revision of a pre-deploy task, and keeps it from older nodes.
-	PreDeploy bool `cbor:",omitempty" format:"3"`
+	PreDeploy bool `cbor:",omitempty"`
 	// Checks are those that the routes ask for.
-	Checks []Check `cbor:",omitempty" format:"4"`
+	Checks []Check `cbor:",omitempty"`
 	// Devices is set if Options include CDI devices. It keeps the revision from older nodes, which would
 	// run it without them. An older manager has stored such labels unchecked, so without it they have no effect.
-	Devices bool `cbor:",omitempty" format:"5"`
+	Devices bool `cbor:",omitempty"`
 }
 
 // Task is one attempt to run a revision of a service. Its spec is that of the
@@ -324,19 +324,19 @@ type Task struct {
 	// it. Its node then balances no new connections to it.
 	Leaving bool `cbor:"15,keyasint,omitempty"`
 	// Volumes are the swarm volumes that the task mounts, as they were when it was assigned.
-	Volumes []TaskVolume `cbor:"16,keyasint,omitempty" format:"3"`
-	// Await is only in the copy that is sent to the task's node, so it works at any level of the swarm.
-	Await *Await `cbor:"17,keyasint,omitempty" format:"4"`
+	Volumes []TaskVolume `cbor:"16,keyasint,omitempty"`
+	// Await is only in the copy that is sent to the task's node.
+	Await *Await `cbor:"17,keyasint,omitempty"`
 	// Rebalanced is set on a task that was made to take over from the running task of its slot, on a
 	// node with fewer tasks.
-	Rebalanced bool `cbor:"18,keyasint,omitempty" format:"4"`
+	Rebalanced bool `cbor:"18,keyasint,omitempty"`
 	// Reason and Serving are what the sentences of Status say. Change them together, with
 	// [Task.SetStatus], [Task.Explain] or [Task.SetServing].
-	Reason  Reason  `cbor:"19,keyasint,omitempty" format:"5"`
-	Serving Serving `cbor:"20,keyasint,omitempty" format:"5"`
+	Reason  Reason  `cbor:"19,keyasint,omitempty"`
+	Serving Serving `cbor:"20,keyasint,omitempty"`
 	// OwnsNames is set if the names of the service are to resolve to the task's own addresses inside its
 	// container. Like Await, it is only in the copy that is sent to the task's node.
-	OwnsNames bool `cbor:"21,keyasint,omitempty" format:"5"`
+	OwnsNames bool `cbor:"21,keyasint,omitempty"`
 }
 
 // Secret is a secret with its data.

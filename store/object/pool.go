@@ -17,11 +17,11 @@ const PoolPrefix = "pool/"
 
 // PoolContainer is the record of a container of the pool that is rescheduled when its node fails.
 //
-// It has a second form, a config with the record in JSON. The API shows that form, and a swarm
-// below the format level of this kind stores it.
+// It has a second form, a config with the record in JSON. The API shows that form, and the first
+// releases stored it.
 type PoolContainer struct {
 	// ID stays the same when the container is replaced. The container has it as a label.
-	ID string `format:"3"`
+	ID string
 	swarm.Meta
 	// Since is when the record was made, if it was a config then.
 	Since time.Time

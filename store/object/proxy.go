@@ -11,7 +11,7 @@ const ProxyID = "proxy"
 // Proxy holds the settings of the swarm's HTTP proxy. It stays when the proxy is disabled, so that
 // the keys in it do.
 type Proxy struct {
-	ID string `format:"3"`
+	ID string
 	swarm.Meta
 	Enabled bool
 	// Constraints choose the nodes that run the proxy. They are those of services.
@@ -26,15 +26,15 @@ type Proxy struct {
 	// NoSelfCheck orders certificates without first fetching the challenge by the public name.
 	NoSelfCheck bool
 	// Balancers are the ranges, in CIDR notation, whose connections begin with a header of the PROXY protocol.
-	Balancers []string `cbor:",omitempty" format:"4"`
+	Balancers []string `cbor:",omitempty"`
 	// HealthPath is where each proxy tells a balancer whether to use it.
-	HealthPath string `cbor:",omitempty" format:"4"`
+	HealthPath string `cbor:",omitempty"`
 	// LogSize is the room for the access log on each node's disk, in bytes. With 0 it is in memory only.
-	LogSize int64 `cbor:",omitempty" format:"4"`
+	LogSize int64 `cbor:",omitempty"`
 	// External binds a new account to one that the user has with the authority.
-	External *ExternalAccount `cbor:",omitempty" format:"4"`
+	External *ExternalAccount `cbor:",omitempty"`
 	// DNS are the providers that answer the authority's challenges for their zones.
-	DNS []DNSProvider `cbor:",omitempty" format:"4"`
+	DNS []DNSProvider `cbor:",omitempty"`
 	// Account and Authority are written by the leader.
 	Account   ACMEAccount
 	Authority SiteAuthority

@@ -22,7 +22,7 @@ const KindRelease Kind = "release"
 // Release is one deploy of a stack: what each service is to be, and how far the swarm has come with that.
 type Release struct {
 	// ID is [ReleaseID].
-	ID string `format:"5"`
+	ID string
 	swarm.Meta
 	Stack  string
 	Number uint64
@@ -30,7 +30,7 @@ type Release struct {
 	// is empty if the release [Release.IsRecorded], and so is By if its author is unknown.
 	By, Role string
 	// Commit is the git commit of the checkout that was deployed, if it had one.
-	Commit string `cbor:",omitempty" format:"6"`
+	Commit string `cbor:",omitempty"`
 	// Origin is set for a rollback. It is the number of the release that first had these specs.
 	Origin uint64
 	// Compose is the text of the file, if that is kept.
@@ -41,9 +41,9 @@ type Release struct {
 	// Warnings are those of the plan of a rollback, which with Atomic has no client to hear them.
 	Warnings []string
 	// Withheld has a sentence for each folder whose edits, and each tag whose image, the release lacks.
-	Withheld []string `cbor:",omitempty" format:"6"`
+	Withheld []string `cbor:",omitempty"`
 	// Unarrived names the volumes that have not got the version of their folder which the steps carry.
-	Unarrived []string `cbor:",omitempty" format:"6"`
+	Unarrived []string `cbor:",omitempty"`
 	// Steps has every service of the stack, each after those that it waits for.
 	Steps []ReleaseStep
 
@@ -53,7 +53,7 @@ type Release struct {
 	// AtOnce sends each service without waiting for those before it to run.
 	AtOnce bool
 	// StopsJobs lets the release end the migrations of earlier ones, instead of waiting for them.
-	StopsJobs bool `cbor:",omitempty" format:"6"`
+	StopsJobs bool `cbor:",omitempty"`
 	// Retry is set if the release has failed before, so that tasks which run now must keep running for a while.
 	Retry bool
 	// Atomic is set while a failure is to be followed by a rollback.
@@ -106,9 +106,9 @@ type ReleaseStep struct {
 	Fails bool
 	Task  string
 	// MustAnswer is set if a task that listens on none of its published ports does not count as running.
-	MustAnswer bool `cbor:",omitempty" format:"6"`
+	MustAnswer bool `cbor:",omitempty"`
 	// Routine is set if State is one that every good release passes through.
-	Routine bool `cbor:",omitempty" format:"6"`
+	Routine bool `cbor:",omitempty"`
 }
 
 // StepAction is what happens to an object of a stack.

@@ -1,7 +1,7 @@
 package object
 
 // Docker's task status has only two texts, Message and Err, called sentences here. Nodes report nothing else, a swarm
-// below format level 5 stores nothing else, and Docker's API shows nothing else. This file derives a [Reason] and a
+// below format level 5 stored nothing else, and Docker's API shows nothing else. This file derives a [Reason] and a
 // [Serving] from the sentences, and is the only code that may compare them. Released versions compare the same
 // sentences, so their wording must not change.
 

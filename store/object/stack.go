@@ -14,7 +14,7 @@ const KindStack Kind = "stack"
 // Stack is the file that a stack was last deployed from. The stack itself is the objects with its label.
 type Stack struct {
 	// ID is the stack's name.
-	ID string `format:"3"`
+	ID string
 	swarm.Meta
 	// Compose is the file's text, before variables are replaced.
 	Compose string
@@ -24,7 +24,7 @@ type Stack struct {
 	// the stack was changed in another way since.
 	Services map[string]string
 	// Variables are those that the file was deployed with.
-	Variables *StackVariables `cbor:",omitempty" format:"4"`
+	Variables *StackVariables `cbor:",omitempty"`
 }
 
 // StackVariables are the variables of a stack's file.

@@ -11,7 +11,7 @@ const VolumeDriver = "skep"
 // Volume is the record of a swarm volume. Its data is on one node, the home. Package
 // store/volumes has the rules for reading and changing a record. All times are Unix nanoseconds.
 type Volume struct {
-	ID string `format:"3"`
+	ID string
 	swarm.Meta
 	Name string
 	// Labels and Options are as the user wrote them.
@@ -27,7 +27,7 @@ type Volume struct {
 	// confirmed that its disk has the epoch.
 	Origin VolumeOrigin
 	// Source is the key by which the home knows the data of [OriginKept].
-	Source string `cbor:",omitempty" format:"4"`
+	Source string `cbor:",omitempty"`
 	// Chosen is one more than the swarm's epoch if a user's choice of data began this epoch: a
 	// promotion or a restore. It counts until the swarm is recovered again.
 	Chosen uint64
@@ -35,7 +35,7 @@ type Volume struct {
 	Size, Files int64
 	// Vacant is set while the volume's tasks run and keep no data in it. It is when that was last
 	// seen, rounded down to some minutes.
-	Vacant int64 `cbor:",omitempty" format:"5"`
+	Vacant int64 `cbor:",omitempty"`
 
 	// Move is the move or restore that is under way, or nil.
 	Move *VolumeMove
@@ -53,28 +53,28 @@ type Volume struct {
 	Error string
 	// Doubt is set if the home's data may not be the newest. Error is then set too, unless the volume
 	// was in use before an earlier one's data turned up.
-	Doubt VolumeDoubt `cbor:",omitempty" format:"4"`
+	Doubt VolumeDoubt `cbor:",omitempty"`
 	// EarlierOn is the ID of the node for whose data a new volume waits, with [DoubtEarlier].
-	EarlierOn string `cbor:",omitempty" format:"4"`
+	EarlierOn string `cbor:",omitempty"`
 	// MoveError is why the last move or restore was given up, or why the volume cannot leave a
 	// drained node. MoveFailed is when that happened.
 	MoveError  string
 	MoveFailed int64
 	// MoveFailures counts the moves that have failed since one succeeded.
-	MoveFailures int `cbor:",omitempty" format:"4"`
+	MoveFailures int `cbor:",omitempty"`
 	// Left is the node that a move has just left, until the tasks that ran there run on the new
 	// home. Arrived is when that move ended.
-	Left    string `cbor:",omitempty" format:"4"`
-	Arrived int64  `cbor:",omitempty" format:"4"`
+	Left    string `cbor:",omitempty"`
+	Arrived int64  `cbor:",omitempty"`
 
 	// Lease is set while the volume could fail over by itself.
-	Lease *VolumeLease `cbor:",omitempty" format:"5"`
+	Lease *VolumeLease `cbor:",omitempty"`
 	// NoFailover is why a volume that is to fail over by itself would not, and NoFailoverSince since
 	// when. While it is ready, NoFailoverSince is the instant at which it has made up for that time.
-	NoFailover      string `cbor:",omitempty" format:"5"`
-	NoFailoverSince int64  `cbor:",omitempty" format:"5"`
+	NoFailover      string `cbor:",omitempty"`
+	NoFailoverSince int64  `cbor:",omitempty"`
 	// FailedOver is the last failover, or nil.
-	FailedOver *Failover `cbor:",omitempty" format:"5"`
+	FailedOver *Failover `cbor:",omitempty"`
 }
 
 // VolumeLease is one term of the lease under which a volume's home runs its tasks (net/lease). It ends
@@ -146,11 +146,11 @@ type VolumeMove struct {
 	// Drain is set if the move was begun because the home is drained. It ends if the drain does.
 	Drain bool
 	// Force is set if a user has agreed that the tasks leave their local data behind.
-	Force bool `cbor:",omitempty" format:"4"`
+	Force bool `cbor:",omitempty"`
 	// Served is set if a task ran when the move stopped the tasks.
-	Served bool `cbor:",omitempty" format:"4"`
+	Served bool `cbor:",omitempty"`
 	// Back is set for a move that undoes the last one, and says why the tasks did not start.
-	Back string `cbor:",omitempty" format:"4"`
+	Back string `cbor:",omitempty"`
 	// Rate is the most bytes to send in a second while tasks run; 0 leaves it to the options.
 	Rate int64
 	// Restore is nil for a move.
@@ -181,7 +181,7 @@ type VolumeRestore struct {
 	// the backup's full ID.
 	Target, Volume, Snapshot string
 	// Command reads a dump into the volume's service. Without it the backup's files are unpacked.
-	Command string `cbor:",omitempty" format:"4"`
+	Command string `cbor:",omitempty"`
 }
 
 // VolumeCopy is a copy of a volume on another node than the home.
@@ -192,15 +192,15 @@ type VolumeCopy struct {
 	Epoch uint64
 	Taken int64
 	// Size and Files are those of that instant, if Measured is set.
-	Size     int64 `cbor:",omitempty" format:"5"`
-	Files    int64 `cbor:",omitempty" format:"5"`
-	Measured bool  `cbor:",omitempty" format:"5"`
+	Size     int64 `cbor:",omitempty"`
+	Files    int64 `cbor:",omitempty"`
+	Measured bool  `cbor:",omitempty"`
 	// Until is set for a copy that is no standby, and is when it is deleted.
 	Until int64
 	// Ahead is set if the copy has writes that the home lacks. It is set aside, never deleted.
 	Ahead bool
 	// Shrinks is set while the copy is not brought up to date, because it would lose most of its files.
-	Shrinks bool `cbor:",omitempty" format:"4"`
+	Shrinks bool `cbor:",omitempty"`
 	// Tried is when the last round began, and Error why it failed.
 	Tried int64
 	Error string

@@ -127,7 +127,7 @@ func TestRevisionFor_AttractsNoTraffic(t *testing.T) {
 	s.Spec.TaskTemplate.Networks = []swarm.NetworkAttachmentConfig{{Target: "n", Aliases: []string{"www"}}}
 	Created(s)
 	r := revisionFor(s, "")
-	if r.Endpoint != nil || r.Spec.Networks[0].Aliases != nil || r.Spec.ContainerSpec.Healthcheck.Test[0] != "NONE" || object.Needs(r) != 3 {
+	if r.Endpoint != nil || r.Spec.Networks[0].Aliases != nil || r.Spec.ContainerSpec.Healthcheck.Test[0] != "NONE" {
 		t.Errorf("got %+v", r)
 	}
 }

@@ -2,8 +2,6 @@ package volumes
 
 import (
 	"fmt"
-	"slices"
-	"strings"
 	"time"
 )
 
@@ -34,13 +32,6 @@ func backupKeys() []string {
 
 // CommandKeys returns the names of the options that are shell commands.
 func CommandKeys() []string { return []string{"dump", "restore", "verify"} }
-
-// NeedsTrials reports whether a volume's options need managers of at least [LineageFormat], the level that introduced
-// the verification of backups. Older managers know neither the [BackupOptions] nor durations in days.
-func NeedsTrials(options map[string]string) bool {
-	hasDays := strings.Contains(options["every"]+options["max_pause"], "d")
-	return hasDays || slices.ContainsFunc(backupKeys(), func(key string) bool { return options[key] != "" })
-}
 
 func (o *BackupOptions) set(key, value string) (err error) {
 	switch key {

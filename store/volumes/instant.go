@@ -18,10 +18,6 @@ import (
 // A standby also keeps earlier states of each copy. This file uses them to choose, for a promotion, directories
 // ([Piece]) that all show the same instant. Piece.Taken is that instant.
 
-// GroupFormat is the format level of a node that snapshots all volumes of a group while their containers are frozen
-// once. A swarm at this level also records the sizes of copies, and Volume.Vacant.
-const GroupFormat object.Format = 5
-
 // Limits returns the options max_pause and rate for copying v's group: the lowest that a user has set for any of its
 // volumes, or else the defaults.
 func (u *Usage) Limits(v *object.Volume) (maxPause time.Duration, rate int64) {

@@ -37,11 +37,6 @@ func TestParseOptions_ReadsDaysInEveryDuration(t *testing.T) {
 	if err != nil || o.Every != 48*time.Hour || o.Timeout != 24*time.Hour || o.VerifyEvery != 36*time.Hour || o.MaxPause != 5*time.Second {
 		t.Errorf("got %+v, %v", o, err)
 	}
-	for given, want := range map[string]bool{"every=2d": true, "max_pause=0d5s": true, "every=48h;keep=7d": false} {
-		if got := volumes.NeedsTrials(optionsOf(given)); got != want {
-			t.Errorf("%s needs a manager of this version: got %v", given, got)
-		}
-	}
 }
 
 func TestParseOptions_RefusesByName(t *testing.T) {

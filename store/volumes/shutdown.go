@@ -15,8 +15,6 @@ import (
 // leader does that, and the home waits for it. This file has what both must agree on.
 
 const (
-	// handOverFormat is the first format of the versions that send a last round. The swarm's level does not matter.
-	handOverFormat object.Format = 6
 	// rebootWait is how long a home that has handed its volumes over is expected back, unless an option says otherwise.
 	rebootWait = 5 * time.Minute
 	// lastRoundTries is for how long a last round may fail before the machine ends without it.
@@ -61,7 +59,7 @@ func (d *Shutdown) awaits(s *store.Snapshot, usage *Usage, v *object.Volume, now
 	if v.Move != nil && Halted(v) {
 		return true
 	}
-	if !d.covers(v) || leaderIsEarlier(s) {
+	if !d.covers(v) {
 		return false
 	}
 	stopped := d.Stopped[v.ID]
@@ -105,17 +103,7 @@ func takesLastRound(s *store.Snapshot, v *object.Volume, c object.VolumeCopy) bo
 func HandsOver(s *store.Snapshot, node string) bool {
 	for v := range s.Volumes.All() {
 		if v.Home == node && slices.ContainsFunc(v.Copies, func(c object.VolumeCopy) bool { return takesLastRound(s, v, c) }) {
-			return !leaderIsEarlier(s)
-		}
-	}
-	return false
-}
-
-// leaderIsEarlier reports whether the leader runs a version that knows no hand-over, as it may during an upgrade.
-func leaderIsEarlier(s *store.Snapshot) bool {
-	for n := range s.Nodes.All() {
-		if n.ManagerStatus != nil && n.ManagerStatus.Leader {
-			return object.FormatOf(&n.Description) < handOverFormat
+			return true
 		}
 	}
 	return false

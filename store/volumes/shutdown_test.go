@@ -8,7 +8,6 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/store"
-	"skep/store/labelspec"
 	"skep/store/object"
 	"skep/store/storetest"
 	"skep/store/volumes"
@@ -19,12 +18,10 @@ func TestPending_WaitsOnlyForWhatCanHappen(t *testing.T) {
 	for name, c := range map[string]struct {
 		copy                           object.VolumeCopy
 		runs, down, leased, off, after bool
-		oldLeader, want                bool
+		want                           bool
 	}{
 		"the task still runs":         {copy: object.VolumeCopy{Taken: stopped}, runs: true, want: true},
 		"the copy is older":           {copy: object.VolumeCopy{Taken: stopped - 1}, want: true},
-		"the leader sends no round":   {copy: object.VolumeCopy{Taken: 1}, oldLeader: true},
-		"the leader begins no move":   {copy: object.VolumeCopy{Taken: stopped}, leased: true, off: true, oldLeader: true},
 		"the copy has all":            {copy: object.VolumeCopy{Taken: stopped}},
 		"it may move without a lease": {copy: object.VolumeCopy{Taken: stopped}, off: true, want: true},
 		"no move has begun in time":   {copy: object.VolumeCopy{Taken: stopped, Tried: -int64(time.Minute)}, leased: true, off: true},
@@ -40,8 +37,6 @@ func TestPending_WaitsOnlyForWhatCanHappen(t *testing.T) {
 		v := &object.Volume{ID: "id", Name: "pg", Home: "a", Epoch: 1, Copies: []object.VolumeCopy{c.copy}, Options: map[string]string{"copies": "2", "failover": "auto"}}
 		standby := new(object.Node)
 		standby.ID = "b"
-		standby.ManagerStatus = &swarm.ManagerStatus{Leader: c.oldLeader}
-		standby.Description.Engine.Labels = map[string]string{labelspec.Format: "5"}
 		d := volumes.Shutdown{PowersOff: c.off, Stopped: map[string]int64{"id": stopped}}
 		if c.runs {
 			d.Stopped["id"] = 0
@@ -56,7 +51,7 @@ func TestPending_WaitsOnlyForWhatCanHappen(t *testing.T) {
 			v.Options["failover_after"] = "1m"
 		}
 		s := storetest.New(t)
-		s.Write(t, func(tx *store.Tx) { tx.Create(&object.Cluster{ID: "swarm", Format: volumes.FailoverFormat}) })
+		s.Write(t, func(tx *store.Tx) { tx.Create(&object.Cluster{ID: "swarm", Format: object.BaseFormat}) })
 		snap := s.Write(t, func(tx *store.Tx) {
 			tx.Create(standby)
 			tx.Create(v)

@@ -92,9 +92,3 @@ func TrialTask(s *store.Snapshot, v *object.Volume, node string) *object.Assignm
 	}
 	return a
 }
-
-// TriesBackups reports whether a node has a version that verifies backups and loads dumps.
-func TriesBackups(s *store.Snapshot, node string) bool {
-	n, ok := s.Nodes.Get(node)
-	return ok && object.FormatOf(&n.Description) >= LineageFormat
-}

@@ -12,20 +12,6 @@ import (
 	"skep/store/object"
 )
 
-// Format is the format level of a node that can have swarm volumes.
-const Format object.Format = 3
-
-// LineageFormat is the format level of a node whose directories have lineages, and that can verify a
-// backup and load a dump. A swarm at this level records doubts and proofs.
-const LineageFormat object.Format = 4
-
-// FailoverFormat is the format level of a node that can hold a lease or promise one, and of a swarm that
-// can record it.
-const FailoverFormat object.Format = 5
-
-// FailoverAfterFormat is the format level of a swarm whose managers know the option failover_after.
-const FailoverAfterFormat object.Format = 6
-
 // Named returns the record of a name, or nil.
 func Named(s *store.Snapshot, name string) *object.Volume {
 	for v := range s.Volumes.By(store.ByName, name) {

@@ -133,9 +133,6 @@ func (u *Usage) Group(v *object.Volume) []*object.Volume {
 // Unfit returns why a node cannot run the tasks of a volume, whatever its state is now. It is
 // empty if the node can.
 func (u *Usage) Unfit(v *object.Volume, n *object.Node) string {
-	if object.FormatOf(&n.Description) < Format {
-		return "it runs a version of Skep that does not support swarm volumes"
-	}
 	if why := FailedDisk(n); why != "" {
 		return "one of its disks has failed: " + why
 	}

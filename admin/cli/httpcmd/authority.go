@@ -79,23 +79,5 @@ func postChange(ctx context.Context, docker command.Cli, change api.HTTPChange, 
 		change.Replace = true
 		err = apiclient.Post(ctx, docker.Client(), api.HTTPEnablePath, change, status)
 	}
-	if options := ignored(change, status.Settings); err == nil && len(options) > 0 {
-		return fmt.Errorf("the server runs an older version of Skep, which ignored %s but applied the other options: upgrade it", strings.Join(options, ", "))
-	}
 	return err
-}
-
-// ignored returns the flags of a change that the resulting settings do not reflect. An older server silently skips
-// the fields that it does not know.
-func ignored(c api.HTTPChange, s api.HTTPSettings) (options []string) {
-	note := func(option string, lacking bool) {
-		if lacking {
-			options = append(options, option)
-		}
-	}
-	note("--eab-kid", c.Binding != nil && c.Binding.KeyID != s.KeyID)
-	note("--proxy-protocol", c.Balancers != nil && len(*c.Balancers) > 0 && len(s.Balancers) == 0)
-	note("--health-path", c.HealthPath != nil && *c.HealthPath != s.HealthPath)
-	note("--access-log", c.LogSize != nil && *c.LogSize != s.LogSize)
-	return options
 }

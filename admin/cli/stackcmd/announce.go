@@ -59,7 +59,7 @@ func (p *prepared) mayRaiseLevel() string {
 	case p.isNew && !p.server.hasNodeBelow(api.DecisionsLevel):
 		needed = api.DecisionsLevel
 	case hasDevices:
-		needed = object.DevicesFormat
+		needed = object.BaseFormat
 	case p.isNew && !p.server.hasNodeBelow(api.ReleaseLevel):
 		needed = api.ReleaseLevel
 	case hasDriver || p.folders.CreatesVolumes():

@@ -66,7 +66,7 @@ const (
 // stack's current services and decisions. These are nil for Docker and for a node below [api.ComposeLevel].
 func (s target) load(ctx context.Context, o compose.Options, lookup imageLookup) (project compose.Project, known *api.StackSwarm, err error) {
 	o.NoLabels = s.ignoresLabels()
-	o.NoDevices = s.levels.Highest < object.DevicesFormat
+	o.NoDevices = s.levels.Highest < object.BaseFormat
 	o.Earlier = !s.runsAsCompose()
 	if o.Swarm, err = s.swarmOf(ctx, o.Stack); err != nil {
 		return project, nil, err

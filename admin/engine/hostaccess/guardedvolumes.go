@@ -3,11 +3,8 @@ package hostaccess
 import (
 	"cmp"
 	"context"
-	"encoding/json"
-	"io"
 	"net/http"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -88,36 +85,11 @@ func (gd *Guard) guardedInSwarm(ctx context.Context, s *store.Snapshot) ([]strin
 func (gd *Guard) guardedOn(ctx context.Context, n *object.Node) (names []string, err error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, guardedTimeout, remote.ErrNoAnswer)
 	defer cancel()
-	if object.FormatOf(&n.Description) > object.BaseFormat {
-		names, err = remote.Get[[]string](ctx, gd.Nodes, n.ID, guardedPath, maxVolumeList)
-	} else {
-		names, err = gd.guardedByPool(ctx, n)
-	}
+	names, err = remote.Get[[]string](ctx, gd.Nodes, n.ID, guardedPath, maxVolumeList)
 	if err != nil {
 		return nil, unknownVolumes(n, err)
 	}
 	return names, nil
-}
-
-// guardedByPool asks a node of a version without guardedPath for its volumes, through the API of the pool.
-// A node that is not in the pool cannot be asked, and counts as having none.
-func (gd *Guard) guardedByPool(ctx context.Context, n *object.Node) ([]string, error) {
-	r, err := http.NewRequestWithContext(httpapi.WithMinor(ctx, remote.PeerVersion), http.MethodGet, "/volumes", http.NoBody)
-	if err != nil {
-		return nil, err
-	}
-	body, err := gd.Nodes.SendToPool(r, n)
-	excluded := err != nil && strings.Contains(err.Error(), "pool.exclude")
-	switch {
-	case errdefs.IsNotFound(err), excluded:
-		return nil, nil
-	case err != nil:
-		return nil, err
-	}
-	defer body.Close()
-	var list volume.ListResponse
-	err = json.NewDecoder(io.LimitReader(body, maxVolumeList)).Decode(&list)
-	return withOptions(list.Volumes), err
 }
 
 func unknownVolumes(n *object.Node, err error) error {

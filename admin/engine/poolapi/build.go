@@ -64,9 +64,6 @@ func (p *API) builder(r *http.Request, expressions []string) (*object.Node, erro
 	if err != nil {
 		return nil, err
 	}
-	s.Filters = append(s.Filters, Filter{Text: "the minimum Skep version for pool builds", Match: func(h Host) bool {
-		return object.FormatOf(&h.Node.Description) > object.BaseFormat
-	}})
 	v, err := p.Survey(r.Context(), s.inventoryQuery())
 	if err != nil {
 		return nil, err

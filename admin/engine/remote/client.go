@@ -185,9 +185,7 @@ func (cl *Client) setCaller(ctx context.Context, req *http.Request) {
 	req.Header.Set(managerHeader, cl.swarm.Info(ctx).NodeID)
 	req.Header.Set(roleHeader, caller.Role.String())
 	req.Header.Set(callerHeader, strings.Trim(strconv.QuoteToASCII(caller.LogValue().String()+" "+caller.Detail), `" `))
-	if !cl.hasEarlierManager(ctx) {
-		req.Header.Set(plainExecHeader, "1")
-	}
+	req.Header.Set(plainExecHeader, "1")
 }
 
 // newTransport makes a connection for each request, because nodes come and go.

@@ -5,24 +5,19 @@ import (
 	"net/http"
 	"strings"
 
-	"skep/admin"
 	"skep/admin/engine/swarmstate"
 	"skep/store"
-	"skep/store/object"
 )
 
 // A client may create an exec through one manager and start it through another, so the ID has to
 // name the node. It must also have Docker's form, which tools check. It therefore ends with
-// [swarmstate.NodeTag], a hash of the node's ID; this is the "plain" form. Managers below the format level
-// plainExecFormat know only the form <node>-<id>, so clients get that while the swarm has such a manager.
-const (
-	plainExecFormat object.Format = 5
-	// plainExecHeader tells a node that all managers can find an exec by its plain ID.
-	plainExecHeader = "Skep-Plain-Exec-Ids"
-)
+// [swarmstate.NodeTag], a hash of the node's ID; this is the "plain" form.
+
+// plainExecHeader tells a node of 1.2.0 that all managers can find an exec by its plain ID.
+const plainExecHeader = "Skep-Plain-Exec-Ids"
 
 // ExecName returns the ID to give to the client of r for the new exec id in the container ref: id itself, or
-// <node>-<id> if another manager may need that form to find the exec.
+// <node>-<id> if id has no tag, and another manager may need to find the exec.
 func (l *Locator) ExecName(r *http.Request, ref, id string) string {
 	if !l.Nodes.CanConnect() {
 		return id
@@ -32,7 +27,7 @@ func (l *Locator) ExecName(r *http.Request, ref, id string) string {
 	if node == "" { // this node is in no swarm
 		return id
 	}
-	if strings.HasSuffix(id, swarmstate.NodeTag(node)) && l.managersFindPlainExecs(r) {
+	if strings.HasSuffix(id, swarmstate.NodeTag(node)) {
 		return id
 	}
 	// Other managers reach only the containers of tasks, except through the pool. No other exec needs the prefix.
@@ -40,30 +35,6 @@ func (l *Locator) ExecName(r *http.Request, ref, id string) string {
 		return id
 	}
 	return node + "-" + id
-}
-
-// managersFindPlainExecs reports whether all managers understand the plain form. For a forwarded request, the manager
-// that sent it says so in a header. Otherwise this node looks at its own replica of the store.
-func (l *Locator) managersFindPlainExecs(r *http.Request) bool {
-	if ctx := r.Context(); ViaPool(ctx) || admin.Caller(ctx).Transport == swarmTransport {
-		return r.Header.Get(plainExecHeader) != ""
-	}
-	return !l.Nodes.hasEarlierManager(r.Context())
-}
-
-// hasEarlierManager reports whether this node knows of a manager below plainExecFormat. A worker knows of none.
-func (cl *Client) hasEarlierManager(ctx context.Context) bool {
-	s, err := cl.swarm.Replica()
-	if err != nil {
-		return false
-	}
-	self := cl.swarm.Info(ctx).NodeID
-	for n := range s.Managers() {
-		if n.ID != self && object.FormatOf(&n.Description) < plainExecFormat {
-			return true
-		}
-	}
-	return false
 }
 
 // NodeOfExec returns the ID of the node that an exec's ID names, in either form, or "".

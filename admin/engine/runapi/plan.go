@@ -155,28 +155,17 @@ func protectData(c *swarm.ContainerSpec) (notes []string) {
 	return []string{"Read-only without --write: " + strings.Join(targets, ", ")}
 }
 
-// constraintsFor returns the constraints that keep a run on the node with the service's local data, and off the nodes
-// whose version of Skep is too old: they would start the command without waiting for its client.
-func constraintsFor(s *store.Snapshot, svc *object.Service, writes bool) (constraints []string, _ error) {
+// constraintsFor returns the constraints that keep a run on the node with the service's local data.
+func constraintsFor(s *store.Snapshot, svc *object.Service, writes bool) ([]string, error) {
 	dataNodeID := dataNode(s, svc)
 	if dataNodeID == "" && writes && s.Nodes.Len() > 1 && hasLocalData(s, svc) {
 		return nil, errkind.Errorf(errdefs.ErrFailedPrecondition,
 			"service %s has not run on any node yet, so the command might write its data on the wrong node: start the service first, or omit --write", svc.Spec.Name)
 	}
-	for n := range s.Nodes.All() {
-		if object.FormatOf(&n.Description) >= api.RunLevel {
-			continue
-		}
-		// Any manager may be the leader that has to remove the run.
-		if n.ID == dataNodeID || n.Spec.Role == swarm.NodeRoleManager {
-			return nil, errkind.Errorf(errdefs.ErrFailedPrecondition, "node %s runs a version of Skep that does not support 'skep stack run': update the node", volumes.NodeName(s, n.ID))
-		}
-		constraints = append(constraints, "node.id!="+n.ID)
-	}
 	if dataNodeID != "" {
 		return []string{"node.id==" + dataNodeID}, nil
 	}
-	return constraints, nil
+	return nil, nil
 }
 
 // hasLocalData reports whether a service mounts a local volume or a directory of a node. Swarm volumes do not

@@ -16,8 +16,8 @@ import (
 	"skep/store/storetest"
 )
 
-// world has the service shop_db, the managers and workers that levels names, and a task on node on, if any.
-func world(t *testing.T, levels map[string]string, on string, state swarm.TaskState) (*store.Snapshot, *object.Service) {
+// world has the service shop_db, the managers and workers that nodes names, and a task on node on, if any.
+func world(t *testing.T, nodes []string, on string, state swarm.TaskState) (*store.Snapshot, *object.Service) {
 	t.Helper()
 	spec := swarm.ServiceSpec{
 		Annotations: swarm.Annotations{Name: "shop_db", Labels: map[string]string{api.StackLabel: "shop", labelspec.HTTPPrefix + "note": "x"}},
@@ -41,9 +41,8 @@ func world(t *testing.T, levels map[string]string, on string, state swarm.TaskSt
 	s := storetest.New(t)
 	snap := s.Write(t, func(tx *store.Tx) {
 		store.CreateService(tx, spec, nil)
-		for id, level := range levels {
+		for _, id := range nodes {
 			n := &object.Node{Node: swarm.Node{ID: id, Spec: swarm.NodeSpec{Role: swarm.NodeRoleWorker}}}
-			n.Description.Engine.Labels = map[string]string{labelspec.Format: level}
 			if id[0] == 'm' {
 				n.Spec.Role = swarm.NodeRoleManager
 			}
@@ -66,7 +65,7 @@ func world(t *testing.T, levels map[string]string, on string, state swarm.TaskSt
 }
 
 func TestPlan_TakesNoTrafficAndWritesNoData(t *testing.T) {
-	s, svc := world(t, map[string]string{"m1": "5"}, "", "")
+	s, svc := world(t, []string{"m1"}, "", "")
 	spec, notes, err := plan(s, svc, api.RunRequest{})
 	if err != nil {
 		t.Fatal(err)
@@ -91,7 +90,7 @@ func TestPlan_TakesNoTrafficAndWritesNoData(t *testing.T) {
 }
 
 func TestPlan_ReplacesTheCommandAsComposeDoes(t *testing.T) {
-	s, svc := world(t, map[string]string{"m1": "5"}, "", "")
+	s, svc := world(t, []string{"m1"}, "", "")
 	for want, req := range map[string]api.RunRequest{
 		"entry serve A=1":       {},
 		"entry ls -l A=1":       {Command: []string{"ls", "-l"}},
@@ -112,23 +111,18 @@ func TestPlan_ReplacesTheCommandAsComposeDoes(t *testing.T) {
 }
 
 func TestPlan_RunsWhereTheDataIs(t *testing.T) {
-	current, oldWorker := map[string]string{"m1": "5", "w1": "5"}, map[string]string{"m1": "5", "w1": "4"}
 	for _, tt := range []struct {
-		name   string
-		levels map[string]string
-		on     string
-		state  swarm.TaskState
-		write  bool
-		want   string
+		name  string
+		on    string
+		state swarm.TaskState
+		write bool
+		want  string
 	}{
-		{name: "beside the task", levels: current, on: "w1", state: swarm.TaskStateRunning, want: "node.id==w1"},
-		{name: "where it last ran", levels: current, on: "w1", state: swarm.TaskStateShutdown, write: true, want: "node.id==w1"},
-		{name: "writes would be lost", levels: current, write: true, want: "has not run on any node"},
-		{name: "not on an older worker", levels: oldWorker, want: "node.id!=w1"},
-		{name: "the data is on an older worker", levels: oldWorker, on: "w1", state: swarm.TaskStateRunning, want: "node w1 runs a version of Skep that does not support"},
-		{name: "an older manager", levels: map[string]string{"m1": "5", "m2": "4"}, want: "node m2 runs a version of Skep that does not support"},
+		{name: "beside the task", on: "w1", state: swarm.TaskStateRunning, want: "node.id==w1"},
+		{name: "where it last ran", on: "w1", state: swarm.TaskStateShutdown, write: true, want: "node.id==w1"},
+		{name: "writes would be lost", write: true, want: "has not run on any node"},
 	} {
-		s, svc := world(t, tt.levels, tt.on, tt.state)
+		s, svc := world(t, []string{"m1", "w1"}, tt.on, tt.state)
 		spec, _, err := plan(s, svc, api.RunRequest{Write: tt.write})
 		got := strings.Join(spec.TaskTemplate.Placement.Constraints, " ")
 		if err != nil {

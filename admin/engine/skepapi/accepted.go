@@ -59,7 +59,6 @@ func (a *MonitorAPI) changeAccepted(w http.ResponseWriter, r *http.Request, name
 		if cluster.Accepted, changed, err = change(facts, cluster.Accepted); err != nil {
 			return err
 		}
-		cluster.Accepted = problems.AcceptancesAt(cluster.Format, cluster.Accepted) // a code is no reason to raise the level
 		if len(cluster.Accepted) == 0 {
 			cluster.Accepted = nil // an empty list is stored as no list
 		}

@@ -16,16 +16,6 @@ import (
 // and it adds two kinds of warnings to the proxy's status. One is for nodes whose version of Skep is too old for a
 // setting or a label. The other is for routes whose forward authentication cannot work.
 
-// The format levels from which a node supports the features of the proxy.
-const (
-	// proxyFormat has the proxy itself.
-	proxyFormat object.Format = 3
-	// optionsFormat has the features in [httpViewer.lackedOptions], such as sticky sessions and the access log.
-	optionsFormat object.Format = 4
-	// deliveryFormat has compression, rate limits and maintenance pages.
-	deliveryFormat object.Format = 5
-)
-
 const (
 	minLogSize = 1 << 20
 	maxLogSize = 64 << 30
@@ -50,62 +40,6 @@ func applyOptions(p *object.Proxy, c api.HTTPChange) error {
 		}
 	}
 	return errors.Join(errs[:]...)
-}
-
-// noteOlderNodes lists, for each node of an earlier version, up to ten of the features in use that it does not
-// support.
-func (v *httpViewer) noteOlderNodes() {
-	options, delivery := v.lackedOptions(), v.lackedDelivery()
-	for i, shown := range v.status.Nodes {
-		n, ok := v.State.Nodes.Get(shown.ID)
-		if !ok || object.FormatOf(&n.Description) >= deliveryFormat {
-			continue
-		}
-		lacks := delivery
-		if object.FormatOf(&n.Description) < optionsFormat {
-			lacks = slices.Concat(options, delivery)
-		}
-		v.status.Nodes[i].Lacks = lacks[:min(len(lacks), 10)]
-	}
-}
-
-// lackedDelivery describes what a node below deliveryFormat does with the routes that need that level.
-func (v *httpViewer) lackedDelivery() (lacks []string) {
-	for _, served := range v.routes {
-		r := served.route
-		if r.Maintenance != "" {
-			lacks = append(lacks, fmt.Sprintf("it responds with 403 instead of the page set by %s of service %s", r.Label("maintenance"), served.service))
-		}
-		if r.Rate > 0 {
-			lacks = append(lacks, fmt.Sprintf("it ignores %s of service %s", r.Label("rate-limit"), served.service))
-		}
-		if r.Compress {
-			lacks = append(lacks, fmt.Sprintf("it ignores %s of service %s", r.Label("compress"), served.service))
-		}
-	}
-	return lacks
-}
-
-// lackedOptions describes what a node below optionsFormat does with the routes and settings that need that level.
-func (v *httpViewer) lackedOptions() (lacks []string) {
-	for _, served := range v.routes {
-		if r := served.route; r.NeedsOptions() {
-			lacks = append(lacks, fmt.Sprintf("it responds with 403 for %s of service %s", r.Hosts[0]+strings.TrimSuffix(r.Path, "/"), served.service))
-		} else if r.Sticky != "" {
-			lacks = append(lacks, fmt.Sprintf("it ignores %s of service %s", r.Label("sticky"), served.service))
-		}
-	}
-	s := &v.status.Settings
-	if len(s.Balancers) > 0 {
-		lacks = slices.Insert(lacks, 0, "it refuses connections with the PROXY protocol")
-	}
-	if s.HealthPath != "" {
-		lacks = append(lacks, "it does not serve the health path "+s.HealthPath)
-	}
-	if s.LogSize > 0 {
-		lacks = append(lacks, "it keeps no access log on disk")
-	}
-	return lacks
 }
 
 // noteAuthorizers sets the error of each route whose forward authentication cannot work. With that feature the proxy

@@ -34,7 +34,6 @@ func HTTPView(s *store.Snapshot, now time.Time) api.HTTPStatus {
 		v.addService(svc)
 	}
 	v.noteAuthorizers()
-	v.noteOlderNodes()
 	slices.SortStableFunc(v.status.Routes, func(a, b api.HTTPRoute) int {
 		return cmp.Or(cmp.Compare(a.Hosts[0], b.Hosts[0]), cmp.Compare(a.Path, b.Path))
 	})
@@ -71,7 +70,7 @@ func (v *httpViewer) addSettings(p *object.Proxy) {
 		return
 	}
 	for n := range v.State.Nodes.All() {
-		if httproute.Runs(v.State, n) && object.FormatOf(&n.Description) >= proxyFormat {
+		if httproute.Runs(v.State, n) {
 			up := n.Status.State == swarm.NodeStateReady
 			v.status.Nodes = append(v.status.Nodes, api.HTTPNode{ID: n.ID, Name: cmp.Or(n.Description.Hostname, n.ID), Up: up, Outdated: outdatedFor(v.State, n)})
 		}

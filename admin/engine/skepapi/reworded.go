@@ -28,7 +28,7 @@ func (a *MonitorAPI) updateAcceptedWording(ctx context.Context) error {
 	all := problems.All(a.Facts(ctx, a.State.Info(ctx)))
 	return a.State.Change(ctx, func(s *store.Snapshot, tx *store.Tx) error {
 		cluster := swarmstate.Clone(s.Cluster())
-		next := problems.AcceptancesAt(cluster.Format, problems.WithCurrentWording(cluster.Accepted, all))
+		next := problems.WithCurrentWording(cluster.Accepted, all)
 		if !slices.Equal(next, cluster.Accepted) {
 			cluster.Accepted = next
 			tx.Update(cluster)

@@ -76,9 +76,6 @@ func (a *API) locatePaths(ctx context.Context, s store.Proposer) {
 
 // unlistedPaths returns, for each ready node, the bind-mounted paths whose lists do not include it.
 func unlistedPaths(s *store.Snapshot) pathsByNode {
-	if s.Cluster().Level() < api.DecisionsLevel { // the answers could not be stored
-		return nil
-	}
 	unlisted := pathsByNode{}
 	for svc := range s.Services.All() {
 		for _, p := range bindpaths.Of(s, svc.Spec.Labels, &svc.Spec.TaskTemplate) {

@@ -36,7 +36,7 @@ func (a *API) showFile(w http.ResponseWriter, r *http.Request) error {
 	}
 	name := r.PathValue("name")
 	role := admin.Caller(r.Context()).Role
-	file := api.StackFile{NotKept: whyNotKept(s, "")}
+	file := api.StackFile{NotKept: tooLong("")}
 	current := digests(s, name)
 	// Storing a release deletes the object.Stack, so if that exists, it is newer than the last release.
 	if o, ok := s.Stacks.Get(name); ok && len(current) > 0 {
@@ -110,16 +110,12 @@ func (a *API) keepFile(w http.ResponseWriter, r *http.Request) error {
 func (a *API) keep(ctx context.Context, name string, sent api.StackFile) (reply api.StackFile, err error) {
 	caller := admin.Caller(ctx)
 	err = a.State.Change(ctx, func(s *store.Snapshot, tx *store.Tx) error {
-		reply.NotKept = cmp.Or(whyNotKept(s, sent.Compose), whyNotReplaced(s, name, caller.Role))
+		reply.NotKept = cmp.Or(tooLong(sent.Compose), whyNotReplaced(s, name, caller.Role))
 		if reply.NotKept != "" {
 			return nil
 		}
 		o := &object.Stack{ID: name, Compose: sent.Compose, By: caller.Name, Services: digests(s, name)}
 		o.Variables, reply.VariablesNotKept = variablesOf(sent, caller.Role)
-		if why := levelTooLow(s, "variables", o); why != "" {
-			o.Variables = nil
-			reply.VariablesNotKept = why
-		}
 		return putStackFile(tx, o)
 	})
 	if err == nil {
@@ -153,24 +149,9 @@ func putStackFile(tx *store.Tx, o *object.Stack) error {
 	return nil
 }
 
-// whyNotKept says why the swarm cannot keep a file with this text, or returns "".
-func whyNotKept(s *store.Snapshot, text string) string {
-	return cmp.Or(tooLong(text), levelTooLow(s, "files", &object.Stack{ID: "any"}))
-}
-
 func tooLong(text string) string {
 	if len(text) > api.MaxStackFile {
 		return fmt.Sprintf("it is larger than %d KiB", api.MaxStackFile>>10)
 	}
 	return ""
-}
-
-// levelTooLow says why the swarm cannot store an object yet. It is empty if the swarm can.
-func levelTooLow(s *store.Snapshot, what string, o object.Object) string {
-	needs, has := object.Needs(o), s.Cluster().Level()
-	if has >= needs {
-		return ""
-	}
-	return fmt.Sprintf("storing %s needs format level %d, and the swarm has level %d. The format level of the swarm's stored state rises when all managers have run this version for a week, "+
-		"or immediately with 'skep swarm level --raise', after which you cannot downgrade", what, needs, has)
 }

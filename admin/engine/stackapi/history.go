@@ -39,15 +39,9 @@ func (a *API) showHistory(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	releases := s.History(name)
-	history := api.History{Releases: []api.Release{}, Version: versionOf(releases), NotStored: whyNotStored(s)}
+	history := api.History{Releases: []api.Release{}, Version: versionOf(releases)}
 	now := swarmstate.Stack(s, name)
 	for _, each := range releases {
-		isRunning := each.Outcome == object.Deploying && each.Begun
-		// A step's field Routine tells clients that its state is normal progress. An older format level cannot store
-		// it, so it is computed now.
-		if isRunning && s.Cluster().Level() < api.DecisionsLevel {
-			each = release.Progress(each, now)
-		}
 		history.Releases = append(history.Releases, release.View(each))
 	}
 	// On request, say for each release whether a rollback to it would fail because an image is gone.
@@ -91,9 +85,4 @@ func versionOf(releases []*object.Release) (version uint64) {
 		version = max(version, r.Version.Index)
 	}
 	return version
-}
-
-// whyNotStored says why the swarm's level is too low for releases, or returns "".
-func whyNotStored(s *store.Snapshot) string {
-	return levelTooLow(s, "releases", &object.Release{ID: "any"})
 }

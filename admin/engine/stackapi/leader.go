@@ -163,7 +163,7 @@ func (a *API) run(ctx context.Context, s store.Proposer, r *object.Release) erro
 				unapplied = a.findUnappliedChanges(ctx, s.Snapshot(), r)
 			}
 			return updateRelease(ctx, s, before, func(stored *object.Release) {
-				unapplied.addTo(stored, s.Snapshot().Cluster().Level())
+				unapplied.addTo(stored)
 				stored.Steps = object.Copy(r.Steps)
 				stored.Begun = r.Begun
 				stored.Since = r.Since

@@ -135,7 +135,7 @@ func (a *API) findUnappliedChanges(ctx context.Context, s *store.Snapshot, r *ob
 
 // addTo records the unapplied changes in a release. level is the swarm's format level, which limits the stored fields
 // to those that all managers can read. If it is too low for Withheld and Unarrived, conflicts are stored as warnings.
-func (m unappliedChanges) addTo(r *object.Release, level object.Format) {
+func (m unappliedChanges) addTo(r *object.Release) {
 	add := func(list *[]string, texts []string) {
 		for _, text := range slices.Sorted(slices.Values(texts)) {
 			if !slices.Contains(*list, text) {
@@ -144,10 +144,6 @@ func (m unappliedChanges) addTo(r *object.Release, level object.Format) {
 		}
 	}
 	add(&r.Warnings, m.warnings)
-	if level < api.DecisionsLevel {
-		add(&r.Warnings, m.withheld)
-		return
-	}
 	add(&r.Withheld, m.withheld)
 	add(&r.Unarrived, m.volumes)
 }

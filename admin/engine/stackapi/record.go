@@ -77,14 +77,11 @@ func (a *API) record(ctx context.Context, plan swarmapi.CheckedPlan, decided *ob
 			stored = stackhistory.Store(tx, planned)
 		}
 		reply.Number = stored.Number
-		if stored.Number == 0 {
-			reply.NotStored = whyNotStored(s)
-		}
 		if !stored.LeaderHasWork {
 			reply.Run = forClient(planned)
 		}
-		// decided has the choices that later deploys must keep (decisions.go). An older format level cannot store them.
-		if decided != nil && stored.Level >= api.DecisionsLevel {
+		// decided has the choices that later deploys must keep (decisions.go).
+		if decided != nil {
 			putDecisions(tx, object.Copy(decided))
 		}
 		return nil

@@ -126,8 +126,7 @@ func (a *API) isUnwritten(ctx context.Context, volume string) bool {
 func targetOf(s *store.Snapshot, stack string, req api.RollbackRequest) (*object.Release, error) {
 	history := s.History(stack)
 	if len(history) == 0 {
-		why := cmp.Or(whyNotStored(s), api.NoReleases)
-		return nil, errkind.Errorf(errdefs.ErrNotFound, "stack %.200s has no releases: %s. To roll back a single service, run 'skep service rollback'", stack, why)
+		return nil, errkind.Errorf(errdefs.ErrNotFound, "stack %.200s has no releases: %s. To roll back a single service, run 'skep service rollback'", stack, api.NoReleases)
 	}
 	if req.From != 0 && req.From != history[len(history)-1].Number {
 		return nil, stalePlanError(stack)

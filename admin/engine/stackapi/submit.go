@@ -63,7 +63,7 @@ func (a *API) planDeploy(ctx context.Context, stack string, req api.ReleaseReque
 	notKept := attachFile(plan.State, r, req.File, admin.Caller(ctx).Role)
 	r.Withheld = slices.Concat(req.Withheld, plan.Withheld)
 	r.Commit = req.Commit
-	unapplied.addTo(r, plan.State.Cluster().Level())
+	unapplied.addTo(r)
 	// Store the choices that later deploys must keep (decisions.go) together with the release.
 	specs := map[string]swarm.ServiceSpec{}
 	for _, spec := range req.Services {
@@ -189,46 +189,6 @@ func (a *API) deployFile(ctx context.Context, stack string, req api.StackRequest
 		return reply, err
 	}
 	reply, err = a.submit(ctx, stack, request)
-	isStored := reply.Number != 0
-	if err != nil || isStored {
-		reply.Run = nil // the dashboard cannot run a release
-		return reply, err
-	}
-	return a.sendNow(ctx, reply, file)
-}
-
-// sendNow sends the steps of a release that the swarm cannot store, within the dashboard's request, and then keeps
-// the file. Nobody could continue the release later, so it sends all steps at once and does not wait for the outcome.
-func (a *API) sendNow(ctx context.Context, reply api.ReleaseReply, file api.StackFile) (api.ReleaseReply, error) {
-	r := reply.Run
-	reply.Run = nil
-	r.AtOnce = true
-	runner := release.Runner{
-		Detach: true,
-		Look: func(ctx context.Context) (release.State, error) {
-			s, err := a.State.Read(ctx)
-			if err != nil {
-				return release.State{}, err
-			}
-			return swarmstate.Stack(s, r.Stack), nil
-		},
-		Send: func(ctx context.Context, step *object.ReleaseStep, now release.State) error {
-			return a.send(ctx, r, step, now)
-		},
-		Save: func(context.Context, *object.Release) error { return nil },
-	}
-	if err := runner.Run(ctx, r); err != nil {
-		return reply, err
-	}
-	if r.Error != "" {
-		return reply, httpapi.Invalid("%s", r.Error)
-	}
-	kept, err := a.keep(ctx, r.Stack, file)
-	if kept.NotKept != "" {
-		reply.Warnings = append(reply.Warnings, "the Compose file is not stored with the stack: "+kept.NotKept)
-	}
-	if kept.VariablesNotKept != "" {
-		reply.Warnings = append(reply.Warnings, "the variables are not stored with the stack: "+kept.VariablesNotKept)
-	}
+	reply.Run = nil // the dashboard has no use for it
 	return reply, err
 }

@@ -26,10 +26,7 @@ const uploadGrace = time.Hour
 
 // Stored is the result of [Store].
 type Stored struct {
-	// Number is 0 if the swarm's format level is too low for releases.
 	Number uint64
-	// Level is the swarm's format level after the transaction.
-	Level object.Format
 	// LeaderHasWork is false if the deploy repeats one that has succeeded, so that there is nothing to run.
 	LeaderHasWork bool
 }
@@ -39,13 +36,8 @@ func Store(tx *store.Tx, planned *object.Release) Stored {
 	e := newEntry(tx, planned.Stack)
 	e.r = object.Copy(planned)
 	e.renewLogins()
-	stored := Stored{Level: e.level()}
-	if stored.Level < api.ReleaseLevel {
-		return stored
-	}
-	object.Lower(e.r, stored.Level)
-	stored.Number, stored.LeaderHasWork = e.write()
-	return stored
+	number, hasWork := e.write()
+	return Stored{Number: number, LeaderHasWork: hasWork}
 }
 
 func newEntry(tx *store.Tx, stack string) *entry {
@@ -82,28 +74,6 @@ func (e *entry) renewLogins() {
 			store.SetAuth(e.tx, o, step.Auth)
 		}
 	}
-}
-
-// level returns the format level at which the release is stored. Once the swarm's level has risen, Skep cannot be
-// downgraded, so a routine deploy of a running stack must not raise it. The first deploy of a new stack may raise it,
-// to a level that all nodes support. So may --stop-jobs and --atomic, which cannot work otherwise.
-func (e *entry) level() object.Format {
-	level := e.s.Cluster().Level()
-	isNewStack := len(e.now.Services) == 0 && e.s.Cluster() != nil
-	for _, higher := range []object.Format{api.ReleaseLevel, api.DecisionsLevel} {
-		isTooOld := func(n swarm.Node) bool { return object.FormatOf(&n.Description) < higher }
-		isSupported := len(e.s.Behind(higher)) == 0 && !slices.ContainsFunc(e.now.Nodes, isTooOld)
-		if isNewStack && isSupported {
-			level = max(level, higher)
-		}
-	}
-	switch {
-	case e.r.StopsJobs:
-		return max(level, api.DecisionsLevel)
-	case e.r.Atomic:
-		return max(level, api.ReleaseLevel)
-	}
-	return level
 }
 
 // write stores the release, and returns its number, and whether the leader has anything to do for it.

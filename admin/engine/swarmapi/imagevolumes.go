@@ -13,7 +13,6 @@ import (
 	"skep/admin/engine/swarmstate"
 	"skep/store"
 	"skep/store/errkind"
-	"skep/store/object"
 	"skep/store/volumes"
 )
 
@@ -57,7 +56,6 @@ func (a *API) swarmFor(ctx context.Context, s *store.Snapshot, name string, logi
 	}
 	for n := range s.Nodes.All() {
 		known.Nodes = append(known.Nodes, n.Node)
-		known.UpToDate = known.UpToDate && object.FormatOf(&n.Description) >= api.ComposeLevel
 	}
 	return known
 }

@@ -133,7 +133,7 @@ func (q restoration) choose(repo backupList, into *object.Volume, others []compa
 
 // loader returns the command that reads a dump into the volume of e on a node. Without one, the
 // dump becomes a file in the volume.
-func (q restoration) loader(s *store.Snapshot, e *volumes.Edit, node string) (string, error) {
+func (q restoration) loader(s *store.Snapshot, e *volumes.Edit) (string, error) {
 	if q.As != "" {
 		return "", nil
 	}
@@ -146,8 +146,6 @@ func (q restoration) loader(s *store.Snapshot, e *volumes.Edit, node string) (st
 	switch {
 	case e.Old == nil, command != "" && !used:
 		return "", conflict(dump+"which the volume's service has to load: deploy the service first"+asFile, v.Name)
-	case command != "" && !volumes.TriesBackups(s, node):
-		return "", conflict("node %s runs a version of Skep that cannot load a dump: update it, or choose another with --node", volumes.NodeName(s, node))
 	case command == "" && hasIntactHome:
 		// A volume that is lost gets the file, so that its service no longer waits.
 		return "", conflict(dump+"and cannot replace its files: set the command that loads it with 'skep volume update %[1]s -o restore=COMMAND'"+asFile, v.Name)
@@ -207,7 +205,7 @@ func (a *API) resolveRestore(ctx context.Context, q restoration) (reply api.Volu
 	b, passedOver, err := q.choose(repo, e.New, others)
 	from = []object.VolumeRestore{{Target: target, Volume: q.source, Snapshot: b.ID}}
 	if err == nil && b.Dump {
-		from[0].Command, err = q.loader(s, e, n.ID)
+		from[0].Command, err = q.loader(s, e)
 	}
 	reply = api.VolumeRestore{
 		Now: time.Now(), Backup: repo.view(b), Node: volumes.NodeName(s, n.ID), NodeID: n.ID, Volume: e.New.Name, Replaces: e.New.Home != "", Epoch: e.New.Epoch,

@@ -86,11 +86,8 @@ func findNode(s *store.Snapshot, ref string) (*object.Node, error) {
 // checkLocal refuses to adopt what is not a plain local volume of a node.
 func (a *API) checkLocal(ctx context.Context, s *store.Snapshot, n *object.Node, name string) error {
 	node := volumes.NodeName(s, n.ID)
-	switch {
-	case !volumes.Up(s, n.ID):
+	if !volumes.Up(s, n.ID) {
 		return conflict("node %s is %s: bring it back first", node, n.Status.State)
-	case !hasVolumes(n):
-		return conflict("node %s runs a version of Skep that does not support swarm volumes: update it first", node)
 	}
 	local, err := a.localOn(ctx, s, n.ID)
 	switch v, ok := local[name]; {

@@ -92,7 +92,8 @@ func writeService(ctx context.Context, c *pipeline.Change, tx *store.Tx) error {
 			return conflict("volume %s has been removed", e.New.Name)
 		}
 	}
-	return write(tx, edits)
+	write(tx, edits)
+	return nil
 }
 
 // services returns all services that the swarm would have.
@@ -176,7 +177,8 @@ func (ed *Editor) edit(ctx context.Context, plan func(*store.Snapshot) (*volumes
 				tx.There(c.Service)
 			}
 		}
-		return write(tx, edits)
+		write(tx, edits)
+		return nil
 	})
 }
 
@@ -198,7 +200,7 @@ func takesData(v *object.Volume) bool {
 	return v.Origin == object.OriginLocal || v.Origin == object.OriginKept
 }
 
-func write(tx *store.Tx, edits []*volumes.Edit) error {
+func write(tx *store.Tx, edits []*volumes.Edit) {
 	volumes.Write(tx, edits)
 	for _, e := range edits {
 		if secret := volumes.SecretNamed(tx.Base(), e.New.Target); secret != nil && retargets(e) {
@@ -207,47 +209,6 @@ func write(tx *store.Tx, edits []*volumes.Edit) error {
 		markTargets(tx, e.Old)
 		markTargets(tx, e.New)
 	}
-	return raiseLevel(tx, edits)
-}
-
-// raiseLevel raises the format level for a volume that is new or gets a target, so that its record can
-// hold doubts, damage and proofs. Options that earlier managers cannot read make that a must.
-func raiseLevel(tx *store.Tx, edits []*volumes.Edit) error {
-	if slices.ContainsFunc(edits, func(e *volumes.Edit) bool { return e.New.Options["failover_after"] != "" }) {
-		return tx.Require(volumes.FailoverAfterFormat)
-	}
-	if slices.ContainsFunc(edits, func(e *volumes.Edit) bool { return e.New.Options["failover"] != "" }) {
-		return tx.Require(volumes.FailoverFormat)
-	}
-	for _, e := range edits {
-		if e.Old == nil && beginsAtGroupLevel(tx.Base()) {
-			return tx.Require(volumes.GroupFormat)
-		}
-		_, shrinks := e.New.Options["shrink"]
-		hasNewerOptions := shrinks || volumes.NeedsTrials(e.New.Options)
-		if hasNewerOptions || volumes.Unfilled(e.New) {
-			return tx.Require(volumes.LineageFormat)
-		}
-		if e.Old == nil || retargets(e) {
-			tx.Prefer(volumes.LineageFormat)
-		}
-	}
-	return nil
-}
-
-// beginsAtGroupLevel reports whether a swarm has no volumes yet, and all its nodes support [volumes.GroupFormat].
-// A swarm that has volumes keeps its level, so that its upgrade can be taken back.
-func beginsAtGroupLevel(s *store.Snapshot) bool {
-	isFirstVolume := s.Cluster() != nil && s.Volumes.Len() == 0
-	if !isFirstVolume || len(s.Behind(volumes.GroupFormat)) > 0 {
-		return false
-	}
-	for n := range s.Nodes.All() {
-		if object.FormatOf(&n.Description) < volumes.GroupFormat {
-			return false
-		}
-	}
-	return true
 }
 
 func retargets(e *volumes.Edit) bool {

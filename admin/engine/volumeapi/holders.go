@@ -28,7 +28,7 @@ func (a *API) listHolders(w http.ResponseWriter, r *http.Request) error {
 // Holders asks the nodes which of them have local volumes with these names.
 func (a *API) Holders(ctx context.Context, s *store.Snapshot, names []string) api.VolumeHolders {
 	answers := remote.Each(slices.Collect(s.Nodes.All()), func(n *object.Node) (map[string]localVolume, error) {
-		if !volumes.Up(s, n.ID) || !hasVolumes(n) {
+		if !volumes.Up(s, n.ID) {
 			return nil, remote.ErrNoAnswer
 		}
 		return a.localOn(ctx, s, n.ID)

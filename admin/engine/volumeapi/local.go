@@ -84,11 +84,6 @@ func (ed *Editor) localOn(ctx context.Context, s *store.Snapshot, node string) (
 	return byName, nil
 }
 
-// hasVolumes reports whether a node runs a version with swarm volumes.
-func hasVolumes(n *object.Node) bool {
-	return object.FormatOf(&n.Description) >= object.Needs(&object.Volume{ID: "any"})
-}
-
 // checkNames refuses new volumes if a node that is up has data in a local volume of such a name.
 func (ed *Editor) checkNames(ctx context.Context, s *store.Snapshot, names []string) error {
 	if len(names) == 0 {
@@ -98,8 +93,7 @@ func (ed *Editor) checkNames(ctx context.Context, s *store.Snapshot, names []str
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(remote.Parallel)
 	for n := range s.Nodes.All() {
-		wouldAnswer := volumes.Up(s, n.ID) && hasVolumes(n)
-		canBeAsked := n.ID == self || wouldAnswer && ed.Nodes.CanConnect()
+		canBeAsked := n.ID == self || volumes.Up(s, n.ID) && ed.Nodes.CanConnect()
 		if !canBeAsked {
 			continue
 		}

@@ -68,8 +68,6 @@ func (a *API) piecesOn(ctx context.Context, s *store.Snapshot, n *object.Node, m
 	switch {
 	case !volumes.Up(s, n.ID):
 		return volumes.Recorded(s, n.ID), errors.New("it is " + string(n.Status.State))
-	case !hasVolumes(n):
-		return nil, errors.New("its version of Skep cannot list volume data")
 	case a.Pieces == nil:
 		return volumes.Recorded(s, n.ID), nil
 	}

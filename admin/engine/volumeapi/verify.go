@@ -35,7 +35,7 @@ func (a *API) verify(w http.ResponseWriter, r *http.Request) error {
 	})
 }
 
-// checkVerifiable returns an error unless the volume has a backup target, and a working home that can verify backups.
+// checkVerifiable returns an error unless the volume has a backup target, and a working home.
 func checkVerifiable(s *store.Snapshot, v *object.Volume) error {
 	if err := checkHasBackups(s, v); err != nil {
 		return err
@@ -43,11 +43,8 @@ func checkVerifiable(s *store.Snapshot, v *object.Volume) error {
 	hasOneHome := v.Home != "" && v.Rival == ""
 	isIdle := !v.Removing && v.Move == nil
 	hasSettledHome := hasOneHome && isIdle
-	switch {
-	case !hasSettledHome || volumes.Lost(s, v):
+	if !hasSettledHome || volumes.Lost(s, v) {
 		return conflict("cannot verify the backups of volume %s on its home node, because the volume's state is %q: see 'skep status', or restore a backup with --as NEWNAME", v.Name, state(s, v))
-	case !volumes.TriesBackups(s, v.Home):
-		return conflict("node %s, the home node of volume %s, runs a version of Skep that cannot verify backups: update it", volumes.NodeName(s, v.Home), v.Name)
 	}
 	return nil
 }

@@ -88,7 +88,7 @@ func freshSample() sample {
 		bootTime: time.Date(2027, time.January, 4, 21, 0, 0, 0, time.UTC),
 		listings: []string{"HELD"},
 		steps: []sampleStep{
-			{await: "get format | jq .Level", want: "5"},
+			{await: "get format | jq .Level", want: "6"},
 			{await: "skep run --rm -v data1:/v busybox cat /v/file", want: "kept"},
 			{await: "skep exec glob echo runs", want: "runs"},
 			{await: "skep exec web " + files, want: "secret-1 config-1 first"},

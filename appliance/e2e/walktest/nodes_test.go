@@ -28,7 +28,7 @@ var onNodes = (&walktest.Suite{Steps: 100, ProjectSteps: 100, Parallel: true, Ma
 var (
 	withSites    = flag.Bool("sites", true, "take the steps about sites, too")
 	withUpgrades = flag.Bool("upgrades", true, "begin the walk of a seed with the previous release")
-	// The default creates swarms below this version's format level, so a walk takes steps before and after it is raised.
+	// The default creates swarms below this version's format level, which the first upgraded leader raises.
 	upgradeFrom = flag.String("from", nodetest.PreviousRelease, "the commit of the release that a walk upgrades")
 )
 

@@ -61,9 +61,6 @@ func newNode(id string, is func(string) bool, now time.Time) *object.Node {
 	if id[0] == 'm' {
 		n.Spec.Role, n.ManagerStatus = swarm.NodeRoleManager, &swarm.ManagerStatus{}
 	}
-	if !is("old") {
-		n.Description.Engine.Labels = object.WithFormat(nil)
-	}
 	switch {
 	case is("drained"):
 		n.Spec.Availability = swarm.NodeAvailabilityDrain
@@ -92,7 +89,6 @@ func TestPlan_ChoosesTheHolder(t *testing.T) {
 		"all ports are taken":              {setting{nodes: "m1:taken m2:taken", holder: "m2", proxy: "node.id!=x"}, "m2"},
 		"not before it has answered":       {setting{nodes: "m1:unasked w1", holder: "w1"}, "w1"},
 		"constraints":                      {setting{nodes: "m1 w1", constraint: "node.role==worker"}, "w1"},
-		"no older version":                 {setting{nodes: "w1:old w2"}, "w2"},
 		"no node that may be dead":         {setting{nodes: "m1:silent m2"}, "m2"},
 		"an active node before a paused":   {setting{nodes: "m1:paused m2"}, "m2"},
 		"it does not move back":            {setting{nodes: "m1 m2", holder: "m2"}, "m2"},
@@ -132,7 +128,6 @@ func TestStatus_NamesWhatTheUserHasNotChosen(t *testing.T) {
 		{setting{nodes: "m1 m2:down", holder: "m1"}, 0, ""},
 		{setting{nodes: "m1:down", holder: "m1"}, 1, "no node holds it; m1 is down; no other node has a connected network interface in its subnet"},
 		{setting{}, 1, "no node holds it; no node has a connected network interface in its subnet"},
-		{setting{nodes: "m1:drained w1:old", holder: "m1"}, 1, "the node that holds it is drained; w1 runs a version of Skep that does not support floating IPs"},
 		{setting{nodes: "m1:drained w1", holder: "w1"}, 1, "the node that holds it is a worker, so swarm commands sent to this address fail; m1 is drained"},
 		{setting{nodes: "m1 w1", holder: "w1", constraint: "node.role==worker"}, 1, ""},
 		{setting{nodes: "m1 w1", holder: "w1", proxy: "node.role==worker"}, 1, ""},

@@ -70,20 +70,14 @@ func (w *withheld) resume(snap *store.Snapshot, now time.Time) {
 		}
 	}
 	w.seeAllNodes(snap)
-	hasRecords := stores(snap)
 	for t := range snap.Tasks.All() {
-		// If the networks store their withheld addresses, only tasks that ended in the last minute can be missing.
-		recorded := hasRecords && now.Sub(t.UpdatedAt) > ipam.Quarantine
+		// The networks store their withheld addresses, so only tasks that ended in the last minute can be missing.
+		recorded := now.Sub(t.UpdatedAt) > ipam.Quarantine
 		if object.Over(t) && !recorded {
 			w.release(t, t.UpdatedAt)
 		}
 	}
 	slices.SortStableFunc(w.recent, func(a, b release) int { return a.ends.Compare(b.ends) })
-}
-
-// stores reports whether the swarm's format level allows networks to store their withheld addresses.
-func stores(snap *store.Snapshot) bool {
-	return snap.Cluster().Level() >= object.Needs(object.Network{Withheld: []object.WithheldAddress{{}}})
 }
 
 // follow updates the state from the changes of the store since the snapshot before, which may be nil. It reports
@@ -249,7 +243,7 @@ func (w *withheld) record(network string) (list []object.WithheldAddress) {
 // storeWithheld brings the records of networks up to date, for the next leader.
 func (r *round) storeWithheld() {
 	w := &r.withheld
-	if !w.unstored || !stores(r.snap) {
+	if !w.unstored {
 		return
 	}
 	// After an election all nodes are unknown for a moment, which is not worth a write. lasting is set if an awaited

@@ -1,6 +1,7 @@
 package ca_test
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
@@ -8,6 +9,7 @@ import (
 
 	"skep/appliance/manager/ca"
 	"skep/appliance/wire"
+	"skep/store/labelspec"
 	"skep/store/object"
 )
 
@@ -19,23 +21,23 @@ func TestJoin_RefusesAManagerBelowTheFormatLevel(t *testing.T) {
 		_, err := s.ca.Join(t.Context(), somewhere, &wire.JoinRequest{Token: token, CSR: csr, Hostname: "h1", Version: version})
 		return err
 	}
-	if err := join(tokens.Manager, "earlier"); err != nil {
+	if err := join(tokens.Manager, ca.JoinVersion("dev")); err != nil {
 		t.Errorf("before the level is raised: %v", err)
 	}
-	s.change(func(c *object.Cluster) { c.Format = object.CurrentFormat })
+	s.change(func(c *object.Cluster) { c.Format = object.CurrentFormat + 1 })
 	before := s.store.Snapshot().Nodes.Len()
-	err := join(tokens.Manager, "earlier")
-	if !errdefs.IsInvalidArgument(err) || !strings.Contains(err.Error(), "node h1 cannot become a manager: it has format level 2") {
+	err := join(tokens.Manager, ca.JoinVersion("dev"))
+	if !errdefs.IsInvalidArgument(err) || !strings.Contains(err.Error(), "node h1 cannot become a manager: it has format level 6") {
 		t.Errorf("got %v", err)
 	}
 	if s.store.Snapshot().Nodes.Len() != before {
 		t.Error("it has become a node")
 	}
-	if err := join(tokens.Worker, "earlier"); err != nil {
+	if err := join(tokens.Worker, ca.JoinVersion("dev")); err != nil {
 		t.Errorf("an earlier worker: %v", err)
 	}
-	if err := join(tokens.Manager, ca.JoinVersion("this")); err != nil {
-		t.Errorf("a manager of this version: %v", err)
+	if err := join(tokens.Manager, fmt.Sprint("later ", labelspec.Format, "=", object.CurrentFormat+1)); err != nil {
+		t.Errorf("a manager of that level: %v", err)
 	}
 }
 

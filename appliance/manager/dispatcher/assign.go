@@ -77,7 +77,7 @@ type needs map[objectKey]need
 // held reports whether the stop of a task must wait because other nodes still send it
 // connections. The node is told to keep such a task running.
 func (a *assigner) next(snap *store.Snapshot, held func(task string) bool) (*wire.Assignments, error) {
-	needed := needsOf(snap, a.node, a.format, held)
+	needed := needsOf(snap, a.node, held)
 	items, err := a.diff(needed)
 	if err != nil {
 		return nil, err
@@ -132,7 +132,7 @@ func (a *assigner) record(needed needs) {
 }
 
 // needsOf lists the tasks that are assigned to a node, and the objects that they refer to.
-func needsOf(snap *store.Snapshot, node string, format object.Format, held func(task string) bool) needs {
+func needsOf(snap *store.Snapshot, node string, held func(task string) bool) needs {
 	needed := needs{}
 	for t := range snap.Tasks.By(store.ByNode, node) {
 		if !isAssigned(t) {
@@ -144,12 +144,11 @@ func needsOf(snap *store.Snapshot, node string, format object.Format, held func(
 		}
 		rev := snap.Revision(t.ServiceID, t.SpecVersion)
 		if rev == nil {
-			needed.add(object.OlderForm(t), string(t.DesiredState))
+			needed.add(t, string(t.DesiredState))
 			continue
 		}
-		// A node keeps its tasks on its disk, where the version of a downgrade has to read them.
-		sent := withNames(snap, withAwait(snap, t, rev, format), rev, format)
-		needed.add(object.OlderForm(sent), string(t.DesiredState))
+		sent := withNames(snap, withAwait(snap, t, rev), rev)
+		needed.add(sent, string(t.DesiredState))
 		needed.addRevision(snap, rev)
 		// A task that has ended, or is told to, no longer needs its secrets and configs.
 		if !object.Ended(t.Status.State) && !object.Ended(t.DesiredState) {

@@ -25,9 +25,9 @@ import (
 //
 // The task has to serve all of them only if the predecessor did, no port moves, and another task serves meanwhile.
 // Otherwise any one of them is enough.
-func withAwait(snap *store.Snapshot, t *object.Task, rev *object.Revision, nodeLevel object.Format) *object.Task {
+func withAwait(snap *store.Snapshot, t *object.Task, rev *object.Revision) *object.Task {
 	starts := object.Rank(t.Status.State) < object.Rank(swarm.TaskStateRunning)
-	if !starts || nodeLevel < awaitFormat {
+	if !starts {
 		return t
 	}
 	svc, ok := snap.Services.Get(t.ServiceID)
@@ -38,8 +38,8 @@ func withAwait(snap *store.Snapshot, t *object.Task, rev *object.Revision, nodeL
 	if old == nil || old.Serving == object.ServesNoPorts {
 		return t
 	}
-	if n, ok := snap.Nodes.Get(old.NodeID); !ok || object.FormatOf(&n.Description) < awaitFormat {
-		return t // its node is gone, or too old to report served ports
+	if _, ok := snap.Nodes.Get(old.NodeID); !ok {
+		return t // its node is gone
 	}
 	// A port that the update publishes for the first time may be one that nothing ever listens on.
 	await := &object.Await{TCP: slices.Clone(rev.Routed), Any: old.Serving == object.ServesSomePorts || !othersServe(snap, svc, t)}
@@ -116,9 +116,9 @@ func othersServe(snap *store.Snapshot, svc *object.Service, t *object.Task) bool
 // withNames returns t with OwnsNames set if it is the only task of a stack's service. Under Compose, the name of a
 // service resolves to its container, and a program may listen at that name. In a swarm it would resolve to a virtual
 // address, which can't be bound.
-func withNames(snap *store.Snapshot, t *object.Task, rev *object.Revision, nodeLevel object.Format) *object.Task {
+func withNames(snap *store.Snapshot, t *object.Task, rev *object.Revision) *object.Task {
 	starts := object.Rank(t.Status.State) < object.Rank(swarm.TaskStateRunning)
-	if !starts || rev.Service.Labels[labelspec.Stack] == "" || t.IsPreDeploy() || nodeLevel < namesFormat {
+	if !starts || rev.Service.Labels[labelspec.Stack] == "" || t.IsPreDeploy() {
 		return t
 	}
 	svc, ok := snap.Services.Get(t.ServiceID)
@@ -133,12 +133,6 @@ func withNames(snap *store.Snapshot, t *object.Task, rev *object.Revision, nodeL
 	sent.OwnsNames = true
 	return &sent
 }
-
-// namesFormat is the level of [object.Task.OwnsNames].
-const namesFormat object.Format = 5
-
-// awaitFormat is the level of the versions that report which ports a task serves, and wait for them.
-const awaitFormat object.Format = 4
 
 // movesPort reports whether an update leads a published port to another port of the container.
 func movesPort(old, t *object.Task) bool {

@@ -20,16 +20,14 @@ type succession struct {
 	old, next object.Task
 	other     object.Task
 	oldNode   object.Node
-	format    object.Format
 	revision  object.Revision
 }
 
 func newSuccession() *succession {
-	s := &succession{format: object.CurrentFormat}
+	s := &succession{}
 	s.service.ID, s.service.Spec.Name = "web", "web"
 	s.service.UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStateUpdating}
 	s.oldNode.ID = "n1"
-	s.oldNode.Description.Engine.Labels = map[string]string{labelspec.Format: "4"}
 	port := swarm.PortConfig{Protocol: network.TCP, TargetPort: 80, PublishedPort: 8080}
 	s.other = object.Task{ID: "other", ServiceID: "web", Slot: 2, DesiredState: swarm.TaskStateRunning, Status: swarm.TaskStatus{State: swarm.TaskStateRunning}}
 	s.old = object.Task{
@@ -71,8 +69,6 @@ func TestWithAwait_AsksOfANewTaskWhatTheOldOneServed(t *testing.T) {
 		"the old one never ran":   {func(s *succession) { s.old.RunningSince = 0 }, nothing},
 		"no update":               {func(s *succession) { s.service.UpdateStatus = nil }, nothing},
 		"it runs already":         {func(s *succession) { s.next.Status.State = swarm.TaskStateRunning }, nothing},
-		"an old node had the old": {func(s *succession) { s.oldNode.Description.Engine.Labels = nil }, nothing},
-		"an old node has the new": {func(s *succession) { s.format = object.BaseFormat }, nothing},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s, local := newSuccession(), storetest.New(t)
@@ -83,7 +79,7 @@ func TestWithAwait_AsksOfANewTaskWhatTheOldOneServed(t *testing.T) {
 				tx.Create(&s.old)
 				tx.Create(&s.other)
 			})
-			sent := dispatcher.WithAwait(local.Snapshot(), &s.next, &s.revision, s.format)
+			sent := dispatcher.WithAwait(local.Snapshot(), &s.next, &s.revision)
 			if got := fmt.Sprint(sent.Await); got != c.want {
 				t.Errorf("got %s, want %s", got, c.want)
 			}
@@ -95,19 +91,17 @@ func TestWithNames_OnlyTheOneTaskOfAStacksServiceOwnsThem(t *testing.T) {
 	for name, c := range map[string]struct {
 		stack    string
 		replicas uint64
-		node     object.Format
 		want     bool
 	}{
-		"one task":           {"shop", 1, object.CurrentFormat, true},
-		"replicas":           {"shop", 2, object.CurrentFormat, false},
-		"no stack":           {"", 1, object.CurrentFormat, false},
-		"an earlier version": {"shop", 1, 4, false},
+		"one task": {"shop", 1, true},
+		"replicas": {"shop", 2, false},
+		"no stack": {"", 1, false},
 	} {
 		s, local := newSuccession(), storetest.New(t)
 		s.service.Spec.Mode.Replicated = &swarm.ReplicatedService{Replicas: &c.replicas}
 		local.Write(t, func(tx *store.Tx) { tx.Create(&s.service) })
 		rev := &object.Revision{Service: swarm.Annotations{Labels: map[string]string{labelspec.Stack: c.stack}}}
-		if got := dispatcher.WithNames(local.Snapshot(), &s.next, rev, c.node).OwnsNames; got != c.want {
+		if got := dispatcher.WithNames(local.Snapshot(), &s.next, rev).OwnsNames; got != c.want {
 			t.Errorf("%s: got %v", name, got)
 		}
 	}

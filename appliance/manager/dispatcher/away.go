@@ -26,8 +26,6 @@ const (
 	askTime = 2 * time.Second
 	// witnessTime is how long an answer of its keeper keeps a node from being down.
 	witnessTime = 4 * time.Second
-	// upgradeTime is how long a node of a release without keepers may be away.
-	upgradeTime = 30 * time.Second
 )
 
 // inquire asks the keepers of the nodes that would be down soon, until ctx ends.
@@ -75,7 +73,7 @@ func question(snap *store.Snapshot, node string) (presence.Question, bool) {
 	if err != nil {
 		addr, err = netip.ParseAddr(n.Status.Addr)
 	}
-	q := presence.Question{Node: node, Addr: addr, NoKeeper: object.FormatOf(&n.Description) <= object.BaseFormat}
+	q := presence.Question{Node: node, Addr: addr}
 	for task := range snap.Tasks.By(store.ByNode, node) {
 		if id := runningContainer(task); id != "" {
 			q.Containers = append(q.Containers, id)
@@ -98,7 +96,7 @@ func (t *term) answered(node string, c *clock, a presence.Answer, now time.Time)
 	if t.clocks[node] != c {
 		return // it has registered since, or is down
 	}
-	if a.Running || a.Perhaps && now.Sub(c.heard) < upgradeTime {
+	if a.Running {
 		c.witnessed = now
 	}
 	if t.sessions[node] != nil {

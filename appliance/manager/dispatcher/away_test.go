@@ -89,13 +89,6 @@ func TestRun_NodeWithoutContainersIsDown(t *testing.T) {
 	})
 }
 
-func TestRun_NodeWithoutAKeeperHasTimeForItsUpgrade(t *testing.T) {
-	runAway(t, presence.Answer{Perhaps: true}, func(w *world, _ *atomic.Pointer[presence.Answer]) {
-		w.wantAfter(20*time.Second, swarm.NodeStateDisconnected)
-		w.wantAfter(10*time.Second, swarm.NodeStateDown)
-	})
-}
-
 func TestRun_PauseOfTheLeaderCountsAgainstNoNode(t *testing.T) {
 	run(t, func(_ *testing.T, w *world) {
 		a, _ := w.dial()

@@ -10,7 +10,7 @@ import (
 )
 
 func TestServe_SendsNothingAboveTheNodesLevel(t *testing.T) {
-	for level, want := range map[string]string{"1": ">1", "2": ">1 +s-t1/1 +word +t1"} {
+	for level, want := range map[string]string{"5": ">1", "6": ">1 +s-t1/1 +word +t1"} {
 		run(t, func(t *testing.T, w *world) {
 			t.Helper()
 			w.task("t1", "n1", "word")

@@ -60,7 +60,6 @@ func (p *networkPush) join(s *session) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	s.cursor = p.subscribers.Join(s.node)
-	s.cursor.Format = s.format
 }
 
 func (p *networkPush) unconfirmed(version uint64) []string {
@@ -149,13 +148,10 @@ func (t *term) sendNetworks(s *session, sent *sent, changed bool) (whole bool, e
 	return !changed, nil
 }
 
-// drainedFormat is the level of the versions that read [wire.Drained].
-const drainedFormat object.Format = 5
-
 // sendDrained tells a node which of the tasks that it has withdrawn may stop now. The subscribers
 // have followed snap.
 func (t *term) sendDrained(s *session, sent *sent, snap *store.Snapshot) error {
-	if s.format < drainedFormat || snap == nil {
+	if snap == nil {
 		return nil
 	}
 	var tasks []string

@@ -107,7 +107,7 @@ func TestServe_AManagerBelowTheFormatLevelGetsNoReplica(t *testing.T) {
 	run(t, func(t *testing.T, w *world) { //nolint:thelper // the body of the test
 		a, _ := w.dial()
 		w.store.Write(t, func(tx *store.Tx) {
-			tx.Create(&object.Cluster{ID: "c", Format: object.CurrentFormat})
+			tx.Create(&object.Cluster{ID: "c", Format: object.CurrentFormat + 1})
 		})
 		w.editNode("n1", func(n *object.Node) { n.Spec.Role = swarm.NodeRoleManager })
 		d := wire.Describe{Replica: &wire.Replica{RaftID: "r", Addr: "10.0.0.1:2377"}}
@@ -115,7 +115,7 @@ func TestServe_AManagerBelowTheFormatLevelGetsNoReplica(t *testing.T) {
 		if n := w.node("n1"); n.RaftID != "" || n.ManagerStatus != nil {
 			t.Errorf("got %+v", n)
 		}
-		d.Description.Engine.Labels = object.WithFormat(nil)
+		d.Description.Engine.Labels = map[string]string{labelspec.Format: fmt.Sprint(object.CurrentFormat + 1)}
 		a.send(&wire.Message{Describe: new(d)})
 		if n := w.node("n1"); n.RaftID != "r" {
 			t.Errorf("updated: got %+v", n)

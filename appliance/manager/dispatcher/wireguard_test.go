@@ -8,7 +8,6 @@ import (
 
 	"skep/appliance/wire"
 	"skep/store"
-	"skep/store/labelspec"
 	"skep/store/object"
 	"skep/store/tunnel"
 )
@@ -17,7 +16,7 @@ func TestWireGuard_TakesOnlyANodesOwnKey(t *testing.T) {
 	run(t, func(t *testing.T, w *world) { //nolint:thelper // the body of the test
 		own, others := tunnel.PublicKey([32]byte{8}), tunnel.PublicKey([32]byte{16})
 		w.store.Write(t, func(tx *store.Tx) {
-			c := &object.Cluster{ID: "swarm", Format: object.WireGuardFormat, WireGuard: true}
+			c := &object.Cluster{ID: "swarm", Format: object.BaseFormat, WireGuard: true}
 			if was := tx.Base().Cluster(); was != nil {
 				c.ID, c.Meta = was.ID, was.Meta
 				tx.Update(c)
@@ -28,7 +27,7 @@ func TestWireGuard_TakesOnlyANodesOwnKey(t *testing.T) {
 			n.ID = "other"
 			tx.Create(n)
 		})
-		d := swarm.NodeDescription{Engine: swarm.EngineDescription{Labels: map[string]string{labelspec.Format: "5"}}}
+		d := swarm.NodeDescription{}
 		a, _ := w.hello(&wire.Hello{Protocol: wire.Protocol, Description: d})
 		for _, key := range []string{own, others, others + "\n", "no key", ""} {
 			a.send(&wire.Message{Describe: &wire.Describe{Description: d, TunnelKey: key}})

@@ -16,11 +16,9 @@ func TestState_SendsABoundPortOnlyWithItsAddresses(t *testing.T) {
 	r.Bound = []labelspec.Binding{{Address: netip.MustParseAddr("127.0.0.1"), Port: uint16(s.Endpoint.Ports[0].PublishedPort)}}
 	w.put(s, r, task("t", "s", "n2", swarm.TaskStateRunning, swarm.TaskStateRunning, "ingress"))
 	w.follow()
-	for f, facts := range map[*follower]int{currentFollower("n1"): 1, newFollower("n1"): 0} {
-		v := f.hear(t, w.state)
-		got := v.Networks["ingress"].Services["s"]
-		if len(got.Published) != 1 || got.Published[0].Published == r.Bound[0].Port || len(v.Edge) != facts {
-			t.Errorf("level %d: %+v, and the facts %v", f.cursor.Format, got, v.Edge)
-		}
+	v := newFollower("n1").hear(t, w.state)
+	got := v.Networks["ingress"].Services["s"]
+	if len(got.Published) != 1 || got.Published[0].Published == r.Bound[0].Port || len(v.Edge) != 1 {
+		t.Errorf("%+v, and the facts %v", got, v.Edge)
 	}
 }

@@ -208,9 +208,6 @@ func isIngress(snap *store.Snapshot, network string) bool {
 	return ok && n.Spec.Ingress
 }
 
-// shownFormat is the level of [wire.NetworkShown].
-const shownFormat object.Format = 5
-
 // withShown returns the item of a network with what workers show of it. A network must work
 // whatever its labels are, so an item that would be too large stays as it is.
 func withShown(item wire.NetworkItem, n *object.Network) wire.NetworkItem {
@@ -220,14 +217,6 @@ func withShown(item wire.NetworkItem, n *object.Network) wire.NetworkItem {
 		return shown
 	}
 	return item
-}
-
-// itemFor returns the network's item in the form that a node can read.
-func (o *overlay) itemFor(c *Cursor) wire.NetworkItem {
-	if c.Format < shownFormat {
-		return o.item
-	}
-	return o.shown
 }
 
 // networkOf returns a network in the form that nodes are sent.

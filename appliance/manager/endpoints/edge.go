@@ -11,22 +11,10 @@ import (
 	"skep/store/object"
 )
 
-// edgeFormat is the format level of [wire.EdgeFact].
-const edgeFormat object.Format = 3
-
-// optionsFormat is the level of the options of routes, and of the proxy's settings other than Trusted.
-const optionsFormat object.Format = 4
-
-// deliveryFormat is the level of compression, rate limits and maintenance.
-const deliveryFormat object.Format = 5
-
 // edge has the facts about the proxy, the relay and floating addresses.
 type edge struct {
 	// common are the facts for all nodes, and routes those for the nodes that run the proxy.
 	common, routes feed
-	// olderRoutes has the facts of routes for the nodes below optionsFormat, and plainRoutes for the
-	// others below deliveryFormat.
-	olderRoutes, plainRoutes feed
 	// relays has the facts for the nodes in withoutIPv4. It is empty while the proxy is enabled, when all nodes relay.
 	relays      feed
 	withoutIPv4 map[string]bool
@@ -41,7 +29,7 @@ type edge struct {
 
 func newEdge() edge {
 	return edge{
-		common: newFeed(), routes: newFeed(), olderRoutes: newFeed(), plainRoutes: newFeed(),
+		common: newFeed(), routes: newFeed(),
 		relays: newFeed(), withoutIPv4: map[string]bool{},
 		facts: map[store.Key][]factKey{}, proxies: map[string]bool{}, guarded: map[store.Key]bool{},
 	}
@@ -148,9 +136,6 @@ func (r *round) setEdge(of store.Key, facts []wire.EdgeFact) {
 			k.kind = kindCommon
 		}
 		item, err := wire.NetworkItem{Edge: &facts[i]}.Encoded()
-		if err == nil && k.kind == kindRoute {
-			err = r.setOlder(k, facts[i], item)
-		}
 		if err != nil {
 			r.refused(err)
 			continue
@@ -164,30 +149,12 @@ func (r *round) setEdge(of store.Key, facts []wire.EdgeFact) {
 		if !slices.Contains(now, k) {
 			deletion := gone(wire.NetworkItem{Edge: &wire.EdgeFact{ID: k.id}})
 			r.edge.feedOf(k).drop(k, deletion, r.version)
-			r.edge.olderRoutes.drop(k, deletion, r.version)
-			r.edge.plainRoutes.drop(k, deletion, r.version)
 			r.announce(k)
 		}
 	}
 	if r.edge.facts[of] = now; len(now) == 0 {
 		delete(r.edge.facts, of)
 	}
-}
-
-// setOlder stores a fact for older proxies. item is its encoding, which most facts share with that form.
-func (r *round) setOlder(k factKey, f wire.EdgeFact, item wire.NetworkItem) (err error) {
-	older, plain := item, item
-	if f.Proxy != nil || f.Routes != nil {
-		if older, err = (wire.NetworkItem{Edge: withoutOptions(f)}).Encoded(); err != nil {
-			return err
-		}
-		if plain, err = (wire.NetworkItem{Edge: withoutDelivery(f)}).Encoded(); err != nil {
-			return err
-		}
-	}
-	r.edge.olderRoutes.set(k, older, r.version)
-	r.edge.plainRoutes.set(k, plain, r.version)
-	return nil
 }
 
 func (e *edge) feedOf(k factKey) *feed {
@@ -202,14 +169,10 @@ func (e *edge) feedOf(k factKey) *feed {
 }
 
 // edgeFeeds returns the feeds that the node of a session is sent. The first is always the common one.
-func (b *State) edgeFeeds(node string, c *Cursor) []*feed {
+func (b *State) edgeFeeds(node string) []*feed {
 	switch {
-	case c.Format < edgeFormat || b.unconnected[node]:
+	case b.unconnected[node]:
 		return nil
-	case b.edge.proxies[node] && c.Format < optionsFormat:
-		return []*feed{&b.edge.common, &b.edge.olderRoutes}
-	case b.edge.proxies[node] && c.Format < deliveryFormat:
-		return []*feed{&b.edge.common, &b.edge.plainRoutes}
 	case b.edge.proxies[node]:
 		return []*feed{&b.edge.common, &b.edge.routes}
 	case b.edge.withoutIPv4[node]:
@@ -228,8 +191,8 @@ func (a *Subscribers) Unconfirmed(version uint64) (nodes []string) {
 	}
 	for node := range a.state.edge.proxies {
 		c := a.cursors[node]
-		n, ok := a.state.snap.Nodes.Get(node)
-		if ok && a.state.up[node] && object.FormatOf(&n.Description) >= edgeFormat && (c == nil || c.acked < version) {
+		_, ok := a.state.snap.Nodes.Get(node)
+		if ok && a.state.up[node] && (c == nil || c.acked < version) {
 			nodes = append(nodes, node)
 		}
 	}

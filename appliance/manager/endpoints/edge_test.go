@@ -47,12 +47,6 @@ func ordered(host, token string) *object.Certificate {
 	return &object.Certificate{ID: "auto/" + host, Chain: []byte("chain"), PrivateKey: []byte("key"), Order: object.ACMEOrder{Token: token}}
 }
 
-func currentFollower(node string) *follower {
-	f := newFollower(node)
-	f.cursor.Format = object.CurrentFormat
-	return f
-}
-
 func TestState_SendsKeysToProxiesAlone(t *testing.T) {
 	w := edgeWorld(t)
 	s, r := site("s", "a.test")
@@ -61,9 +55,8 @@ func TestState_SendsKeysToProxiesAlone(t *testing.T) {
 	w.follow()
 	const common = "address/192.0.2.50 service/s/relay"
 	for f, want := range map[*follower]string{
-		currentFollower("n1"): "address/192.0.2.50 certificate/auto/a.test certificate/auto/a.test/challenge proxy/proxy service/s service/s/relay",
-		currentFollower("n2"): common,
-		newFollower("n1"):     "", // of an earlier version
+		newFollower("n1"): "address/192.0.2.50 certificate/auto/a.test certificate/auto/a.test/challenge proxy/proxy service/s service/s/relay",
+		newFollower("n2"): common,
 	} {
 		v := f.hear(t, w.state)
 		if got := strings.Join(slices.Sorted(maps.Keys(v.Edge)), " "); got != want {
@@ -94,7 +87,7 @@ func TestState_RelaysByDefaultOnlyOnNodesWithoutIPv4(t *testing.T) {
 	w.follow()
 	for node, want := range map[string][]string{"n1": {"web"}, "n2": nil, "n3": nil} {
 		var got []string
-		for _, f := range currentFollower(node).hear(t, w.state).Edge {
+		for _, f := range newFollower(node).hear(t, w.state).Edge {
 			got = append(got, f.Relay.Service)
 		}
 		if !slices.Equal(got, want) {
@@ -103,44 +96,8 @@ func TestState_RelaysByDefaultOnlyOnNodesWithoutIPv4(t *testing.T) {
 	}
 }
 
-func TestState_ClosesRoutesWithOptionsForOlderProxies(t *testing.T) {
-	w := edgeWorld(t)
-	s, r := site("s", "a.test")
-	s.Spec.Labels["skep.http.forward-auth"] = "https://auth.test/"
-	p := edgeProxy(true)
-	p.LogSize = 1 << 20
-	w.put(s, r, p)
-	w.follow()
-	for level, want := range map[object.Format]string{3: "level 3, asks , allows [0.0.0.0/32]", 4: "level 4, asks auth.test, allows []"} {
-		f := newFollower("n1")
-		f.cursor.Format = level
-		facts := f.hear(t, w.state).Edge
-		route := facts["service/s"].Routes.Routes[0].Spec
-		if got := fmt.Sprintf("level %d, asks %s, allows %v", max(3, object.Needs(facts)), route.AuthHost, route.Allow); got != want {
-			t.Errorf("got %s, want %s", got, want)
-		}
-	}
-}
-
-func TestState_ClosesARouteInMaintenanceForOlderProxies(t *testing.T) {
-	w := edgeWorld(t)
-	s, r := site("s", "a.test")
-	s.Spec.Labels["skep.http.maintenance"] = "Later."
-	w.put(s, r, edgeProxy(true))
-	w.follow()
-	for level, want := range map[object.Format]string{3: " [0.0.0.0/32]", 4: " [0.0.0.0/32]", 5: "Later. []"} {
-		f := newFollower("n1")
-		f.cursor.Format = level
-		facts := f.hear(t, w.state).Edge
-		route := facts["service/s"].Routes.Routes[0].Spec
-		if got := fmt.Sprint(route.Maintenance, " ", route.Allow); got != want || object.Needs(facts) > level {
-			t.Errorf("level %d: got %q of level %d, want %q", level, got, object.Needs(facts), want)
-		}
-	}
-}
-
 func TestState_ClosesARouteWhileItsLoginServiceIsGone(t *testing.T) {
-	w, f := edgeWorld(t), currentFollower("n1")
+	w, f := edgeWorld(t), newFollower("n1")
 	wiki, wikiRevision := site("wiki", "b.test")
 	wiki.Spec.Labels["skep.http.forward-auth"] = "https://a.test/oauth2/auth"
 	wiki.AuthPaths = map[string]string{"a.test/oauth2/auth": "/oauth2"}
@@ -164,7 +121,7 @@ func TestState_ClosesARouteWhileItsLoginServiceIsGone(t *testing.T) {
 // A node that has followed all changes has what a new leader would send it.
 func TestState_FollowsTheEdgeAsItWouldBegin(t *testing.T) {
 	w, rng := edgeWorld(t), rand.New(rand.NewPCG(26, 1))
-	followers := []*follower{currentFollower("n1"), currentFollower("n2")}
+	followers := []*follower{newFollower("n1"), newFollower("n2")}
 	for step := range 600 {
 		id, either := fmt.Sprint(rng.IntN(3)), rng.IntN(2) == 0
 		s, r := site(id, fmt.Sprint(step, ".test"))
@@ -187,7 +144,7 @@ func TestState_FollowsTheEdgeAsItWouldBegin(t *testing.T) {
 			if news.All || news.Nodes[f.node] || f.now == nil {
 				f.hear(t, w.state)
 			}
-			if got, want := f.now.Edge, currentFollower(f.node).hear(t, fresh).Edge; len(got)+len(want) > 0 && !reflect.DeepEqual(got, want) {
+			if got, want := f.now.Edge, newFollower(f.node).hear(t, fresh).Edge; len(got)+len(want) > 0 && !reflect.DeepEqual(got, want) {
 				t.Fatalf("step %d, %s: got %v, want %v", step, f.node, got, want)
 			}
 		}
@@ -201,7 +158,6 @@ func TestSubscribers_KnowWhichProxiesLackAChallenge(t *testing.T) {
 	all.Follow(w.store.Since(0), time.Now())
 	before := w.store.Snapshot().Index
 	cursor := all.Join("n1")
-	cursor.Format = object.CurrentFormat
 	hear := func() []*wire.Networks { return all.Since("n1", cursor) }
 	all.NetworksApplied("n1", cursor, hear()[0].Version)
 	down := edgeNode("n4", "yes")

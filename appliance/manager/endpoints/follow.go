@@ -43,12 +43,11 @@ func (r *round) network(id string) {
 	if mesh {
 		r.ingress[id] = true
 	}
-	shown := item
 	if known {
-		shown = withShown(item, n)
+		item = withShown(item, n)
 	}
-	if known != o.known || known && !shown.Same(o.shown) || mesh != o.mesh {
-		o.known, o.item, o.shown, o.changed = known, item, shown, r.version
+	if known != o.known || known && !item.Same(o.item) || mesh != o.mesh {
+		o.known, o.item, o.changed = known, item, r.version
 		r.touch(id)
 	}
 	if !mesh {

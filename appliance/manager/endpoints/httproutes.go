@@ -54,39 +54,6 @@ func withCertificate(facts []wire.EdgeFact, id string, c *wire.Certificate) []wi
 	return append(facts, wire.EdgeFact{ID: id, Certificate: c})
 }
 
-// withoutOptions returns a fact without the options of routes, for a node below optionsFormat. A route that depends
-// on such an option also loses its users, so that it admits nobody.
-func withoutOptions(f wire.EdgeFact) *wire.EdgeFact {
-	if f.Proxy != nil {
-		f.Proxy = &wire.Proxy{Trusted: f.Proxy.Trusted}
-	}
-	if f.Routes != nil {
-		all := *f.Routes
-		all.Routes = nil
-		for _, r := range f.Routes.Routes {
-			if r.Spec.NeedsOptions() {
-				r.Users = nil
-			}
-			all.Routes = append(all.Routes, wire.Route{Spec: r.Spec.WithoutOptions(), Users: r.Users})
-		}
-		f.Routes = &all
-	}
-	return &f
-}
-
-// withoutDelivery returns a fact without compression, rate limits and maintenance, for a node of optionsFormat.
-func withoutDelivery(f wire.EdgeFact) *wire.EdgeFact {
-	if f.Routes != nil {
-		all := *f.Routes
-		all.Routes = nil
-		for _, r := range f.Routes.Routes {
-			all.Routes = append(all.Routes, wire.Route{Spec: r.Spec.WithoutDelivery(), Users: r.Users})
-		}
-		f.Routes = &all
-	}
-	return &f
-}
-
 // certificateFacts returns the facts for a certificate that the leader manages: the certificate once it has been
 // issued, and the challenge of an open order.
 func certificateFacts(id string, c *object.Certificate) (facts []wire.EdgeFact) {

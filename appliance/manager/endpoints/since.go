@@ -5,14 +5,10 @@ import (
 	"slices"
 
 	"skep/appliance/wire"
-	"skep/store/object"
 )
 
 // Cursor is the position of one session in the [State].
 type Cursor struct {
-	// Format is the node's level, which the session sets before the first call of Since.
-	Format object.Format
-
 	begun          bool
 	version, acked uint64
 	// hosts: the node was sent the hosts. They are many, and a node that is on no
@@ -35,7 +31,7 @@ func (c *Cursor) knows(b *State, network string) bool {
 // cursor on. It returns nil if there is nothing to send, and the complete set for a node
 // that is too far behind.
 func (b *State) Since(node string, c *Cursor) []*wire.Networks {
-	want, edge := b.wanted(node), b.edgeFeeds(node, c)
+	want, edge := b.wanted(node), b.edgeFeeds(node)
 	needsHosts := len(want) > 0 || b.snap.WireGuard() && !b.unconnected[node]
 	if c.begun && !needsHosts && len(c.networks)+len(edge)+len(c.edge) == 0 && !c.hosts {
 		c.version = b.version // as for most nodes of a swarm without networks
@@ -43,7 +39,7 @@ func (b *State) Since(node string, c *Cursor) []*wire.Networks {
 	}
 	set := &wire.Networks{Complete: !c.begun || b.forgot(c, want) || c.outOfStep(edge), Version: b.version}
 	if set.Complete {
-		*c = Cursor{Format: c.Format, begun: true, acked: c.acked}
+		*c = Cursor{begun: true, acked: c.acked}
 	}
 	switch {
 	case c.hosts:
@@ -60,11 +56,11 @@ func (b *State) Since(node string, c *Cursor) []*wire.Networks {
 	for id, o := range want {
 		networks[id] = o.born
 		if !c.knows(b, id) {
-			set.Items = o.appendAll(append(set.Items, o.itemFor(c)))
+			set.Items = o.appendAll(append(set.Items, o.item))
 			continue
 		}
 		if o.changed > c.version {
-			set.Items = append(set.Items, o.itemFor(c))
+			set.Items = append(set.Items, o.item)
 		}
 		set.Items = slices.AppendSeq(set.Items, o.since(c.version))
 	}

@@ -79,8 +79,7 @@ type overlay struct {
 	// has all that nodes need.
 	known   bool
 	item    wire.NetworkItem
-	shown   wire.NetworkItem // item for the nodes of shownFormat
-	changed uint64           // the version at which item changed last
+	changed uint64 // the version at which item changed last
 	// exists and mesh are the values that the facts on it were derived with.
 	exists, mesh bool
 	nodes        map[string]bool // where its endpoints are

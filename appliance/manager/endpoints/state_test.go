@@ -376,24 +376,21 @@ func TestState_ANodeBeyondTheMeshIsAHostOnlyWhileItHasEndpoints(t *testing.T) {
 	want(2, 1)
 }
 
-func TestState_SendsTheLabelsOfANetworkOnlyAtTheirLevel(t *testing.T) {
+func TestState_SendsTheLabelsOfANetworkIfTheyFit(t *testing.T) {
 	for _, tt := range []struct {
-		level object.Format
 		label string
 		want  bool
 	}{
-		{level: 5, want: true},
-		{level: 4},
-		{level: 5, label: strings.Repeat("x", 65<<10)},
+		{want: true},
+		{label: strings.Repeat("x", 65<<10)},
 	} {
 		w, n := newWorld(t), network("a")
 		n.Spec.Labels = map[string]string{"tier": tt.label}
 		w.put(n, attachment("g", "n1", "a"), node("n1", swarm.NodeStateReady))
 		w.follow()
 		f := newFollower("n1")
-		f.cursor.Format = tt.level
 		if got := f.hear(t, w.state).Networks["a"].Shown; (got != nil) != tt.want || tt.want && len(got.Labels) != 1 {
-			t.Errorf("level %d, a label of %d bytes: %+v", tt.level, len(tt.label), got)
+			t.Errorf("a label of %d bytes: %+v", len(tt.label), got)
 		}
 	}
 }

@@ -10,7 +10,7 @@ import (
 )
 
 func TestState_ATaskThatWaitsForItsPortsServesWhileNoOtherDoes(t *testing.T) {
-	w, f := edgeWorld(t), currentFollower("n1")
+	w, f := edgeWorld(t), newFollower("n1")
 	s := service("s", "net")
 	publish(s)
 	w.put(network("net"), s, revision("s"))

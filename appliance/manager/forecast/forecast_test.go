@@ -49,7 +49,7 @@ func lowDisk(nodes ...string) setup {
 	return func(s *testSwarm) {
 		for _, name := range nodes {
 			n := object.Copy(s.node(name))
-			n.Description.Engine.Labels = map[string]string{labelspec.Format: "5", labelspec.LowDisk: "true"}
+			n.Description.Engine.Labels = map[string]string{labelspec.LowDisk: "true"}
 			s.write(func(tx *store.Tx) { tx.Update(n) })
 		}
 	}

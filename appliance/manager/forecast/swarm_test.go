@@ -12,7 +12,6 @@ import (
 	"skep/appliance/manager/scheduler"
 	"skep/store"
 	"skep/store/cron"
-	"skep/store/labelspec"
 	"skep/store/object"
 	"skep/store/storetest"
 )
@@ -64,7 +63,7 @@ func (s *testSwarm) join(name string) {
 		ID: name, Spec: swarm.NodeSpec{Role: swarm.NodeRoleWorker, Availability: swarm.NodeAvailabilityActive},
 		Status: swarm.NodeStatus{State: swarm.NodeStateReady},
 		Description: swarm.NodeDescription{
-			Hostname: name, Resources: swarm.Resources{NanoCPUs: 4e9}, Engine: swarm.EngineDescription{Labels: map[string]string{labelspec.Format: "5"}},
+			Hostname: name, Resources: swarm.Resources{NanoCPUs: 4e9}, Engine: swarm.EngineDescription{Labels: object.WithFormat(nil)},
 		},
 	}}
 	if name[0] == 'm' {

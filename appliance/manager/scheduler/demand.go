@@ -9,7 +9,6 @@ import (
 
 	"skep/store/bindpaths"
 	"skep/store/homes"
-	"skep/store/labelspec"
 	"skep/store/object"
 )
 
@@ -109,9 +108,6 @@ type demand struct {
 	active map[*candidateNode]int
 }
 
-// foldersFormat is the format level of a node that takes the files of a project.
-const foldersFormat object.Format = 4
-
 func newDemand(rev *object.Revision) *demand {
 	d := &demand{}
 	if rev == nil {
@@ -146,9 +142,6 @@ func newDemand(rev *object.Revision) *demand {
 		d.plugins = append(d.plugins, swarm.PluginDescription{Type: "Log", Name: l.Name})
 	}
 	if c := rev.Spec.ContainerSpec; c != nil {
-		if c.Labels[labelspec.Files] != "" {
-			d.format = max(d.format, foldersFormat)
-		}
 		for _, m := range c.Mounts {
 			d.cluster = d.cluster || m.Type == mount.TypeCluster
 			d.mounts = d.mounts || m.Type == mount.TypeVolume

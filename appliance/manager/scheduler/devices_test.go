@@ -15,7 +15,6 @@ import (
 
 func TestPlan_PlacesByDevices(t *testing.T) {
 	current := func(n *object.Node) { n.Description.Engine.Labels = object.WithFormat(nil) }
-	older := func(n *object.Node) { n.Description.Engine.Labels = map[string]string{labelspec.Format: "4"} }
 	cards := func(n *object.Node) {
 		names := []string{"nvidia.com/gpu=0", "nvidia.com/gpu=1"}
 		devicespec.Inventory{Names: names, Units: names}.AddTo(&n.Description)
@@ -37,17 +36,17 @@ func TestPlan_PlacesByDevices(t *testing.T) {
 		want    string
 	}{
 		{name: "shared", running: shares("all"), pending: shares("device=1"), want: "new-1 cards"},
-		{name: "too few", pending: shares("3"), want: "missing GPU or other CDI device on 2 nodes; Skep is too old on 1 node"},
-		{name: "another kind", pending: reserves("amd.com/gpu", 1), want: "missing GPU or other CDI device on 3 nodes"},
+		{name: "too few", pending: shares("3"), want: "missing GPU or other CDI device on 2 nodes"},
+		{name: "another kind", pending: reserves("amd.com/gpu", 1), want: "missing GPU or other CDI device on 2 nodes"},
 		{name: "one each", running: one, pending: one, want: "new-1 cards"},
 		{name: "all reserved", running: reserves("nvidia.com/gpu", 2), pending: one, want: "insufficient resources on 1 node"},
 		{name: "sharing a reserved one", running: one, pending: shares("1"), want: "other tasks have reserved the devices on 1 node"},
 		{name: "reserving a shared one", running: shares("1"), pending: one, want: "other tasks share the devices on 1 node"},
 		{name: "an update from sharing", running: shares("all"), pending: one, updated: true, want: "cards"},
 	} {
-		s, _ := swarmOf(t, swarm.ServiceSpec{}, node("bare", current), node("cards", current, cards), node("older", older))
+		s, _ := swarmOf(t, swarm.ServiceSpec{}, node("bare", current), node("cards", current, cards))
 		s.Write(t, func(tx *store.Tx) {
-			c := &object.Cluster{Format: object.DevicesFormat}
+			c := &object.Cluster{Format: object.BaseFormat}
 			c.ID = "swarm"
 			tx.Create(c)
 		})

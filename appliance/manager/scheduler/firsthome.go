@@ -91,9 +91,7 @@ func offerOf(s *store.Snapshot, node *object.Node, users, expected []swarm.Servi
 func demandOf(spec swarm.ServiceSpec) *demand {
 	rev := &object.Revision{ServiceID: spec.Name, Spec: spec.TaskTemplate, Endpoint: spec.EndpointSpec}
 	rev.Devices = len(object.SharedDevices(&rev.Spec)) > 0
-	d := newDemand(rev)
-	d.format = max(d.format, foldersFormat)
-	return d
+	return newDemand(rev)
 }
 
 // hasLocalData reports whether a service, or a removed one with the same mounts, has left data on a node.

@@ -17,7 +17,7 @@ func TestPlan_PrefersANodeWithRoomForImages(t *testing.T) {
 		var nodes []*object.Node
 		for i := range count {
 			n := node(fmt.Sprint("n", i+1))
-			n.Description.Engine.Labels = map[string]string{labelspec.Format: "5"}
+			n.Description.Engine.Labels = object.WithFormat(nil)
 			nodes = append(nodes, n)
 		}
 		nodes[0].Description.Engine.Labels[labelspec.LowDisk] = "true"

@@ -104,12 +104,8 @@ func (s *Scheduler) placeWithVolumes(t *object.Task, d *demand, now time.Time, c
 		s.refuse(t, groupOf(t), noRecord(uses[i].Name), now, c)
 		return true
 	}
-	group, need := s.mounting.group(uses), *d
-	need.format = max(d.format, volumes.Format) // a node is sent nothing of the record's later fields
-	if slices.ContainsFunc(group, volumes.Unfilled) {
-		need.format = max(need.format, foldersFormat)
-	}
-	n, why := s.nodeFor(t, &need, group, now)
+	group := s.mounting.group(uses)
+	n, why := s.nodeFor(t, d, group, now)
 	if i := slices.IndexFunc(uses, func(u volumes.Use) bool { return volumes.Unfilled(u.Volume) }); i >= 0 && !why.waits() {
 		// The files need a node to go to, and that has to be one that can run the task.
 		if !slices.ContainsFunc(group, func(v *object.Volume) bool { return v.Labels[labelspec.Fill] == labelspec.FillDeclared }) {

@@ -16,7 +16,6 @@ import (
 	"skep/store/needs"
 	"skep/store/object"
 	"skep/store/storetest"
-	"skep/store/volumes"
 )
 
 // TestFailover lets volumes fail over by themselves, with nobody typing. See [leases] for what must hold.
@@ -132,7 +131,7 @@ func (s *swarmed) failsOver(name string, names ...string) {
 		}
 		store.CreateService(tx, spec, nil)
 		c := object.Copy(tx.Base().Cluster())
-		c.Format = volumes.FailoverFormat
+		c.Format = object.BaseFormat
 		tx.Update(c)
 	})
 	s.made++

@@ -101,10 +101,6 @@ func (s *swarmed) stateful(name string, names ...string) {
 			tx.Create(&object.Volume{ID: "id-" + v, Name: v, Options: options, Target: "secret0"})
 		}
 		store.CreateService(tx, spec, nil)
-		if c := object.Copy(tx.Base().Cluster()); c.Level() < volumes.Format {
-			c.Format = volumes.Format
-			tx.Update(c)
-		}
 	})
 	s.made++
 }

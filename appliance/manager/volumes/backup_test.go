@@ -16,9 +16,9 @@ import (
 	"skep/store/storetest"
 )
 
-// backedUp returns the round at noon of a swarm at a level, with the volume pg on a. Its last backup
+// backedUp returns the round at noon of a swarm, with the volume pg on a. Its last backup
 // was due, and made, at 03:00.
-func backedUp(t *testing.T, level object.Format, change func(*object.Volume)) (*pass, *object.Volume) {
+func backedUp(t *testing.T, change func(*object.Volume)) (*pass, *object.Volume) {
 	t.Helper()
 	v := &object.Volume{ID: "id", Name: "pg", Home: "a", Epoch: 1, Target: "offsite", Options: map[string]string{"backup": "offsite"}}
 	v.Backup = object.BackupStatus{Since: ago(900 * time.Hour), Tried: ago(9 * time.Hour), Last: &object.Backup{ID: "last", Size: 1e6}}
@@ -26,7 +26,7 @@ func backedUp(t *testing.T, level object.Format, change func(*object.Volume)) (*
 	secret := new(object.Secret)
 	secret.ID, secret.Spec.Name = "secret", "offsite"
 	s := storetest.New(t)
-	s.Write(t, func(tx *store.Tx) { tx.Create(&object.Cluster{ID: "swarm", Format: level}) })
+	s.Write(t, func(tx *store.Tx) { tx.Create(&object.Cluster{ID: "swarm"}) })
 	s.Write(t, func(tx *store.Tx) {
 		tx.Create(new(world).node("a"))
 		tx.Create(secret)
@@ -60,26 +60,23 @@ func TestBackupSteps_AreDue(t *testing.T) {
 		}
 	}
 	for name, c := range map[string]struct {
-		level  object.Format
 		change func(*object.Volume)
 		want   action
 	}{
-		"never verified":                 {level: 4, change: func(*object.Volume) {}, want: verify},
-		"a level without proofs":         {level: 3, change: func(*object.Volume) {}},
-		"verified six days ago":          {level: 4, change: verified(6*24*time.Hour, "older", "")},
-		"verified a week ago":            {level: 4, change: verified(7*24*time.Hour, "older", ""), want: verify},
-		"this backup was rejected":       {level: 4, change: verified(2*time.Hour, "last", "broken")},
-		"an older backup was rejected":   {level: 4, change: verified(2*time.Hour, "older", "broken"), want: verify},
-		"damage was just found":          {level: 4, change: damaged(time.Minute)},
-		"damage waits to be mended":      {level: 4, change: damaged(time.Hour), want: backup},
-		"a mend has failed once":         {level: 4, change: unmended(20*time.Minute, 1), want: backup},
-		"a mend has failed three times":  {level: 4, change: unmended(50*time.Minute, 3)},
-		"frozen too long once":           {level: 4, change: froze(20*time.Minute, 1), want: backup},
-		"frozen too long three times":    {level: 4, change: froze(50*time.Minute, 3)},
-		"frozen too long for a year":     {level: 4, change: froze(8*time.Hour, 1000), want: backup},
-		"frozen too long, and uncounted": {level: 3, change: froze(time.Hour, 0)},
+		"never verified":                {change: func(*object.Volume) {}, want: verify},
+		"verified six days ago":         {change: verified(6*24*time.Hour, "older", "")},
+		"verified a week ago":           {change: verified(7*24*time.Hour, "older", ""), want: verify},
+		"this backup was rejected":      {change: verified(2*time.Hour, "last", "broken")},
+		"an older backup was rejected":  {change: verified(2*time.Hour, "older", "broken"), want: verify},
+		"damage was just found":         {change: damaged(time.Minute)},
+		"damage waits to be mended":     {change: damaged(time.Hour), want: backup},
+		"a mend has failed once":        {change: unmended(20*time.Minute, 1), want: backup},
+		"a mend has failed three times": {change: unmended(50*time.Minute, 3)},
+		"frozen too long once":          {change: froze(20*time.Minute, 1), want: backup},
+		"frozen too long three times":   {change: froze(50*time.Minute, 3)},
+		"frozen too long for a year":    {change: froze(8*time.Hour, 1000), want: backup},
 	} {
-		r, v := backedUp(t, c.level, c.change)
+		r, v := backedUp(t, c.change)
 		var got action
 		for _, s := range r.backups.backupSteps(v) {
 			got += s.action
@@ -91,7 +88,7 @@ func TestBackupSteps_AreDue(t *testing.T) {
 }
 
 func TestAdmits_ABackupBesideDumpsThatHang(t *testing.T) {
-	r, v := backedUp(t, 4, func(v *object.Volume) { v.Options["dump"] = "sleep 1d" })
+	r, v := backedUp(t, func(v *object.Volume) { v.Options["dump"] = "sleep 1d" })
 	for age, want := range map[time.Duration]bool{time.Second: false, time.Minute: true} {
 		k := &controller{jobs: map[step]*job{}}
 		for _, id := range []string{"one", "two"} {
@@ -142,7 +139,7 @@ func (n *replying) perform(t *testing.T, r *pass, v *object.Volume, a action) *r
 }
 
 func TestDamage_StaysUntilABackupIsWhole(t *testing.T) {
-	r, v := backedUp(t, 4, func(*object.Volume) {})
+	r, v := backedUp(t, func(*object.Volume) {})
 	b := &v.Backup
 	(&replying{made: &object.Backup{ID: "last", Series: "id", Proved: 1}}).perform(t, r, v, verify)
 	if n := (&replying{err: errors.New("the target is away")}).perform(t, r, v, backup); n.asked.Proved != "last" {
@@ -164,7 +161,7 @@ func TestDamage_StaysUntilABackupIsWhole(t *testing.T) {
 func TestGone_IsSetUntilTheBackupsAreBack(t *testing.T) {
 	last := object.Backup{ID: "last", Series: "id", Taken: 1, Size: 1e6, Proved: 1}
 	for _, finder := range []action{backup, verify} {
-		r, v := backedUp(t, 4, func(v *object.Volume) { v.Backup.Last, v.Backup.Proved = new(last), new(last) })
+		r, v := backedUp(t, func(v *object.Volume) { v.Backup.Last, v.Backup.Proved = new(last), new(last) })
 		b, anew := &v.Backup, object.Backup{ID: "anew", Series: "id", Taken: 2, Size: 1e6}
 		if finder == verify {
 			(&replying{made: &object.Backup{}, err: errors.New("there is no repository"), has: []object.Backup{}}).perform(t, r, v, verify)
@@ -185,7 +182,7 @@ func TestGone_IsSetUntilTheBackupsAreBack(t *testing.T) {
 }
 
 func TestBackup_IsNoFailureWhileTheHomeIsUnconfirmed(t *testing.T) {
-	r, v := backedUp(t, 4, func(*object.Volume) {})
+	r, v := backedUp(t, func(*object.Volume) {})
 	j := &job{step: step{action: backup, ref: refOf(v), node: "a"}, nodes: &replying{err: volumerpc.ErrUnconfirmed}, snap: r.snap, v: v}
 	if e, err := j.perform(t.Context()); e != nil || err == nil {
 		t.Errorf("the record changes: %t, and the error is %v", e != nil, err)
@@ -193,7 +190,7 @@ func TestBackup_IsNoFailureWhileTheHomeIsUnconfirmed(t *testing.T) {
 }
 
 func TestDamage_ThatIsNotMendedStays(t *testing.T) {
-	r, v := backedUp(t, 4, func(v *object.Volume) { v.Backup.Damage, v.Backup.DamageFound = "a pack has changed", 1 })
+	r, v := backedUp(t, func(v *object.Volume) { v.Backup.Damage, v.Backup.DamageFound = "a pack has changed", 1 })
 	whole := object.Backup{ID: "whole", Series: "id", Size: 1e6}
 	(&replying{made: &whole, err: errkind.Errorf(errdefs.ErrDataLoss, "it could not be mended")}).perform(t, r, v, backup)
 	(&replying{made: &whole}).perform(t, r, v, verify)
@@ -203,7 +200,7 @@ func TestDamage_ThatIsNotMendedStays(t *testing.T) {
 }
 
 func TestShrunk_IsFoundAlsoForAnEarlierNode(t *testing.T) {
-	r, v := backedUp(t, 3, func(*object.Volume) {})
+	r, v := backedUp(t, func(*object.Volume) {})
 	for i, c := range []struct {
 		size    int64
 		emptied bool
@@ -215,7 +212,7 @@ func TestShrunk_IsFoundAlsoForAnEarlierNode(t *testing.T) {
 }
 
 func TestBackup_ItsErrorHasTheNameOfTheNode(t *testing.T) {
-	r, v := backedUp(t, 4, func(*object.Volume) {})
+	r, v := backedUp(t, func(*object.Volume) {})
 	home, _ := r.snap.Nodes.Get("a")
 	home.Description.Hostname = "wrk1"
 	(&replying{err: errors.New("no connection to node a: EOF")}).perform(t, r, v, backup)

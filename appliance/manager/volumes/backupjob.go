@@ -141,11 +141,6 @@ func (j *job) noteBackup(a *backupAttempt, v *object.Volume, now time.Time) {
 	}
 	noteDamage(b, a.err, now)
 	a.noteAfter(v, now)
-	recordKeepsGone := j.snap.Cluster().Level() >= rules.LineageFormat
-	madeAfterLoss := b.Gone != nil && a.err == nil
-	if madeAfterLoss && !recordKeepsGone {
-		b.Error = "the backup was made, but older backups are missing from the backup target"
-	}
 }
 
 func (j *job) backupRequest(v *object.Volume) (volumerpc.BackupRequest, error) {
@@ -171,12 +166,6 @@ func (j *job) backupRequest(v *object.Volume) (volumerpc.BackupRequest, error) {
 	}
 	if b.Proved != nil {
 		req.Proved = b.Proved.ID
-	}
-	// An older node cannot tell good backups from bad ones, so it must not remove any while the difference matters: the
-	// last backup is much smaller than before (Emptied), the repository is damaged, or a backup is verified (Proved).
-	someAreBetter := b.Emptied || b.Damage != "" || b.Proved != nil
-	if !rules.TriesBackups(j.snap, j.node) && someAreBetter {
-		req.Keep = backupspec.Keep{}
 	}
 	return req, err
 }

@@ -40,7 +40,7 @@ func TestBackup_OfASetGivesEachVolumeItsOwnOutcome(t *testing.T) {
 		"an earlier version, both are due": {earlierVersion: true, logIsDue: true, requests: 2, logsLast: "of wal"},
 		"an earlier version, one is due":   {earlierVersion: true, requests: 1, logsLast: "last"},
 	} {
-		r, v := backedUp(t, 4, func(*object.Volume) {})
+		r, v := backedUp(t, func(*object.Volume) {})
 		log := object.Copy(v)
 		log.ID, log.Name = "log", "wal"
 		if c.logIsDue {

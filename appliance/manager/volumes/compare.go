@@ -2,7 +2,6 @@ package volumes
 
 import (
 	"skep/appliance/wire/volumerpc"
-	"skep/store"
 	"skep/store/descent"
 	"skep/store/object"
 	rules "skep/store/volumes"
@@ -62,7 +61,7 @@ func (e *evidence) compareByEpoch(v *object.Volume, home, d *dir) relation {
 	claimsHome := d.Role == volumerpc.Home && d.Epoch == home.Epoch
 	// d has a lineage and the home has none. Only this home can have given it to d, so the home's disk is from before it
 	// did.
-	homeForgot := d.Lineage != "" && d.Epoch == home.Epoch && keepsLineage(e.snap, home.node)
+	homeForgot := d.Lineage != "" && d.Epoch == home.Epoch
 	// The home stores in Sent the time of the latest snapshot that it has sent. A copy with a later time shows that the
 	// home's disk has gone back in time.
 	tracksSent := home.Lineage != "" && home.Role == volumerpc.Home
@@ -97,10 +96,4 @@ func (e *evidence) confirmed(v *object.Volume) bool {
 	home := e.openHome(v)
 	compared := home != nil && !home.Unconfirmed
 	return e.healthy(v) && compared
-}
-
-// keepsLineage reports whether a node runs a version whose directories have lineages.
-func keepsLineage(s *store.Snapshot, node string) bool {
-	n, ok := s.Nodes.Get(node)
-	return ok && object.FormatOf(&n.Description) >= rules.LineageFormat
 }

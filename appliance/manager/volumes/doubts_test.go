@@ -94,7 +94,7 @@ func TestPass_TheNewestDataWins(t *testing.T) {
 			world{v: due(), held: held{"a": with(restarted("r:5"), func(h *volumerpc.Held) { h.Sent = ago(time.Hour) })}, nodes: states{"b": "down"}},
 			"a/2; standby b; " + lacks,
 		},
-		"and when it goes down again": {world{v: doubted, level: 4, held: held{"a": homeAt("r:5 x:2")}, nodes: states{"b": "down"}}, "a/2; standby b; ! behind"},
+		"and when it goes down again": {world{v: doubted, held: held{"a": homeAt("r:5 x:2")}, nodes: states{"b": "down"}}, "a/2; standby b; ! behind"},
 		"a move's target from the past waits": {
 			world{held: held{"a": restarted("r:4 m:1"), "b": {Ref: volumerpc.Ref{Epoch: 1}, Role: volumerpc.Closed, Lineage: "r:9"}}}, "a/2; " + lacks,
 		},
@@ -147,7 +147,7 @@ func TestPass_TheNewestDataWins(t *testing.T) {
 			world{v: due(), held: held{"a": with(emptied, func(h *volumerpc.Held) { h.LeftEmpty = true }), "b": copyAt("r:8")}}, "a/2; standby b; confirm on a",
 		},
 		"unless it may shrink":         {world{v: mayShrink, held: held{"a": emptied, "b": copyAt("r:8")}}, "a/2; standby b; confirm on a"},
-		"a backup shows an older disk": {world{v: backedUp, level: 4, held: held{"a": restarted("r:5")}}, "a/2; ! its last backup has data that is missing on a, so a may have come back with an older disk"},
+		"a backup shows an older disk": {world{v: backedUp, held: held{"a": restarted("r:5")}}, "a/2; ! its last backup has data that is missing on a, so a may have come back with an older disk"},
 		"and an emptied one":           {world{v: object.Volume{Backup: object.BackupStatus{Last: &object.Backup{Size: 1}}}, held: held{"a": emptied}}, "a/2; ! its directory on a is empty, and its last backup is not"},
 		"or no node has more":          {world{held: held{"a": emptied}}, "a/2; confirm on a"},
 		"an ancestor expires":          {world{v: expired(), held: held{"a": homeAt("r:9"), "b": copyAt("r:8")}}, "a/2; spare b; delete on b"},
@@ -163,13 +163,13 @@ func TestPass_TheNewestDataWins(t *testing.T) {
 		"when every node has answered":  {world{v: fresh, nodes: states{"c": "away"}}, "a/1 new"},
 		"not beside a former swarm's":   {world{v: fresh, held: held{"c": former}}, "a/1 new; " + earlier + "; set aside on c"},
 		"nor beside what was set aside": {world{unused: true, aside: "c"}, "/0; " + earlier},
-		"nor once that node is removed": {world{level: 4, v: waiting, nodes: states{"c": "removed"}}, "a/1 new; ! it waits"},
-		"but once that data is removed": {world{level: 4, v: waiting}, "a/1 new; ! it waits; activate on a"},
+		"nor once that node is removed": {world{v: waiting, nodes: states{"c": "removed"}}, "a/1 new; ! it waits"},
+		"but once that data is removed": {world{v: waiting}, "a/1 new; ! it waits; activate on a"},
 		"a move does not hide that data": {
 			world{v: object.Volume{Epoch: 1, Origin: object.OriginNew, Move: &object.VolumeMove{To: "b", Phase: object.MoveCopying}}, aside: "c"}, "a/1 new; " + earlier,
 		},
-		"data that comes late stays":      {world{level: 4, held: held{"a": homeAt("r:1"), "c": former}}, "a/2; ? earlier"},
-		"until a user has chosen":         {world{level: 4, v: object.Volume{Chosen: 1}, held: held{"a": homeAt("r:1"), "c": former}}, "a/2; set aside on c"},
+		"data that comes late stays":      {world{held: held{"a": homeAt("r:1"), "c": former}}, "a/2; ? earlier"},
+		"until a user has chosen":         {world{v: object.Volume{Chosen: 1}, held: held{"a": homeAt("r:1"), "c": former}}, "a/2; set aside on c"},
 		"unless a user has declined that": {world{v: object.Volume{Epoch: 1, Origin: object.OriginNew, Chosen: 1}, aside: "c"}, "a/1 new; activate on a"},
 	} {
 		if got := test.settle(t); got != test.want {

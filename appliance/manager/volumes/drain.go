@@ -97,8 +97,7 @@ func shareObstacle(group []*object.Volume) {
 func (mv *mover) mayStartMove(v *object.Volume) bool {
 	pause := pace.Backoff{First: drainRetry, Max: maxDrainRetry}.After(v.MoveFailures - 1)
 	ready := v.Move == nil && mv.polled(v) && mv.confirmed(v)
-	noneCounted := v.MoveFailures == 0 && mv.snap.Cluster().Level() >= rules.LineageFormat // a lower format level stores no count
-	return ready && (noneCounted || mv.elapsed(v.MoveFailed, pause))
+	return ready && (v.MoveFailures == 0 || mv.elapsed(v.MoveFailed, pause))
 }
 
 // group returns the drafts of the volumes that must share a home with v.

@@ -73,8 +73,6 @@ func (r *reconciler) startedWithout(v *object.Volume, d *dir) bool {
 		// d continues the home's data. Even a recorded choice does not count, since the record may have been
 		// restored from before those writes.
 		return true
-	case r.snap.Cluster().Level() < rules.LineageFormat:
-		return false // this format level cannot record the doubt
 	case home == nil:
 		// The two cannot be compared now, so d stays. The exception is data that a user has chosen and that
 		// is still arriving, because it may need the place that d occupies.

@@ -81,7 +81,7 @@ func (e *evidence) serves(node string) bool {
 }
 
 func serves(n *object.Node) bool {
-	return n.Status.State == swarm.NodeStateReady && object.FormatOf(&n.Description) >= rules.Format && !rules.AllOnFailedDisk(n)
+	return n.Status.State == swarm.NodeStateReady && !rules.AllOnFailedDisk(n)
 }
 
 // gone reports whether a node is down or removed. A node that has not yet reached a new leader is

@@ -87,7 +87,7 @@ func (l *leased) disks() *disks {
 func (l *leased) outcome(t *testing.T) string {
 	t.Helper()
 	s, d := storetest.New(t), l.disks()
-	s.Write(t, func(tx *store.Tx) { tx.Create(&object.Cluster{ID: "swarm", Format: rules.FailoverFormat}) })
+	s.Write(t, func(tx *store.Tx) { tx.Create(&object.Cluster{ID: "swarm", Format: object.BaseFormat}) })
 	s.Write(t, func(tx *store.Tx) {
 		for _, n := range l.nodes {
 			tx.Create(n)
@@ -299,7 +299,7 @@ func TestTakeover_PromotesOnlyOneInstantWithinMaxLoss(t *testing.T) {
 	spec.Name, spec.TaskTemplate.ContainerSpec = "db", &swarm.ContainerSpec{Image: "img", Mounts: []mount.Mount{
 		{Type: mount.TypeVolume, Source: "pg", Target: "/pg"}, {Type: mount.TypeVolume, Source: "wal", Target: "/wal"},
 	}}
-	s.Write(t, func(tx *store.Tx) { tx.Create(&object.Cluster{ID: "swarm", Format: rules.FailoverFormat}) })
+	s.Write(t, func(tx *store.Tx) { tx.Create(&object.Cluster{ID: "swarm", Format: object.BaseFormat}) })
 	snap := s.Write(t, func(tx *store.Tx) {
 		for _, o := range []object.Object{l.nodes["a"], l.nodes["b"], l.v, wal} {
 			tx.Create(o)
@@ -333,7 +333,7 @@ func TestLeaseErrands_LeaveAStandbyThatKeepsAHomeAlive(t *testing.T) {
 		l := newLeased()
 		l.v.Lease, l.nodes["a"].Status.State = nil, home
 		s := storetest.New(t)
-		s.Write(t, func(tx *store.Tx) { tx.Create(&object.Cluster{ID: "swarm", Format: rules.FailoverFormat}) })
+		s.Write(t, func(tx *store.Tx) { tx.Create(&object.Cluster{ID: "swarm", Format: object.BaseFormat}) })
 		snap := s.Write(t, func(tx *store.Tx) { tx.Create(l.v) })
 		got := ""
 		for _, e := range newPass(snap, l.disks(), noon).failovers.leaseRequests() {

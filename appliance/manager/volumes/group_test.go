@@ -26,8 +26,6 @@ type twoVolumes struct {
 	// vacant names the volumes whose homes have no data, and ran is for how long the task has run.
 	vacant string
 	ran    time.Duration
-	// old is set if the home runs an earlier version.
-	old bool
 	// uploaded is the version of a folder that the home of pg has unchanged, and spec changes the service.
 	uploaded string
 	reowned  bool
@@ -54,11 +52,6 @@ func (g twoVolumes) settle(t *testing.T) *pass {
 		}
 		for _, id := range []string{"a", "b", "c"} {
 			n := w.node(id)
-			if g.old && id == "a" {
-				for key := range n.Description.Engine.Labels {
-					n.Description.Engine.Labels[key] = "4"
-				}
-			}
 			tx.Create(n)
 			if g.nodes[id] != "down" {
 				d.put(id, nodeInventory{Inventory: volumerpc.Inventory{Held: has[id], Free: 1 << 30}, began: 100, at: noon})
@@ -120,7 +113,6 @@ func TestPass_AGroupIsCopiedTogether(t *testing.T) {
 		"a failure is retried for all": {twoVolumes{pg: asks(copiedTo("b", due, "no")), wal: has(copiedTo("b", due, "no"))}, "b[id wal]"},
 		"a lasting one is left alone":  {twoVolumes{pg: asks(copiedTo("b", due, "")), wal: has(copiedTo("b", time.Hour, "no"))}, "b[id]b[wal]"},
 		"one says copies: 1":           {twoVolumes{pg: asks(nil), wal: object.Volume{Options: map[string]string{"copies": "1"}, Copies: copiedTo("c", time.Hour, "")}}, "b[id]"},
-		"an earlier version":           {twoVolumes{pg: asks(nil), old: true}, "b[id]b[wal]"},
 	} {
 		got := ""
 		for _, s := range c.settle(t).steps() {

@@ -56,7 +56,7 @@ func hasCompleted(s *store.Snapshot, svc *object.Service) bool {
 // nodes try the images in turn, until one can take its place.
 func (fp *failoverPlanner) imageRequests() (all []bgRequest) {
 	add := func(v *object.Volume, node string) {
-		if !fp.up(node) || !fp.supportsFailover(node) {
+		if !fp.up(node) {
 			return
 		}
 		for _, rev := range revisionsOf(fp.snap, fp.usage, v) {

@@ -246,11 +246,8 @@ func (j *job) precopy(ctx context.Context) (effect, error) {
 	return func(v *object.Volume, _ time.Time) { v.Move.Phase = object.MoveCopied }, nil
 }
 
-// dryRunSync fails if the target would refuse the final sync. Older nodes do not support a dry run, and pass.
+// dryRunSync fails if the target would refuse the final sync.
 func (j *job) dryRunSync(ctx context.Context) error {
-	if !keepsLineage(j.snap, j.v.Home) || !keepsLineage(j.snap, j.node) {
-		return nil
-	}
 	_, err := j.copy(ctx, volumerpc.Dry, 0)
 	return err
 }

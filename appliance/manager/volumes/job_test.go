@@ -27,7 +27,7 @@ func (n *changedHome) Drop(context.Context, string, volumerpc.Ref, volumerpc.Rol
 }
 
 func TestDrop_AsksTheHomeOnceMore(t *testing.T) {
-	r, v := backedUp(t, 4, func(*object.Volume) {})
+	r, v := backedUp(t, func(*object.Volume) {})
 	home := volumerpc.Held{Ref: refOf(v), Role: volumerpc.Home}
 	for name, c := range map[string]struct {
 		nodes *changedHome

@@ -85,7 +85,6 @@ func TestPass_AMoveEndsWithARunningTask(t *testing.T) {
 		"also to a drained node":             {world{v: arrived(""), held: both, nodes: states{"b": "drain"}, more: service(nil, rejected)}, "a/2; copying to b"},
 		"not once a task has run":            {world{v: arrived(""), held: both, more: service(nil, rejected, rejected, running)}, "a/2; spare b"},
 	} {
-		test.level = 4
 		if got := test.settle(t); !strings.HasPrefix(got, test.want) {
 			t.Errorf("%s:\n got %s\nwant %s", name, got, test.want)
 		}

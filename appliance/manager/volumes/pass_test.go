@@ -39,9 +39,8 @@ type world struct {
 	aside string
 	// ending is a node that says that it shuts down.
 	ending string
-	// unused leaves the record without a home, and level is the swarm's if it is not 3.
+	// unused leaves the record without a home.
 	unused bool
-	level  object.Format
 	// more adds further objects.
 	more func(*testing.T, *storetest.Local)
 }
@@ -107,7 +106,7 @@ func (w *world) inventory(node string) (inv volumerpc.Inventory) {
 func (w *world) settle(t *testing.T) string {
 	t.Helper()
 	s, d := storetest.New(t), newDisks()
-	s.Write(t, func(tx *store.Tx) { tx.Create(&object.Cluster{ID: "swarm", Format: cmp.Or(w.level, 3)}) })
+	s.Write(t, func(tx *store.Tx) { tx.Create(&object.Cluster{ID: "swarm"}) })
 	s.Write(t, func(tx *store.Tx) {
 		for _, id := range []string{"a", "b", "c"} {
 			if w.nodes[id] != "removed" {

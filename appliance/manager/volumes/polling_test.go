@@ -21,7 +21,7 @@ func TestPollsDue_SoonAskAFullNodeWhileACopyIsMissing(t *testing.T) {
 		"it had room":          {"2", 1001, false},
 		"no copy needs a node": {"1", 0, false},
 	} {
-		r, v := backedUp(t, 4, func(v *object.Volume) { v.Options, v.Size = map[string]string{"copies": c.copies}, 1000 })
+		r, v := backedUp(t, func(v *object.Volume) { v.Options, v.Size = map[string]string{"copies": c.copies}, 1000 })
 		v.Home = "elsewhere"
 		r.disks.put("a", nodeInventory{Inventory: volumerpc.Inventory{Free: c.free}, at: r.now.Add(-20 * time.Second)})
 		if got := slices.Contains(r.pollsDue(), "a"); got != c.want {

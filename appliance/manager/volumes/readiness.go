@@ -80,9 +80,6 @@ func (fp *failoverPlanner) whyCannotFailOver(group []*object.Volume) string {
 	if why := fp.whyNoQuorum(home.ID, ""); why != "" {
 		return why
 	}
-	if !fp.supportsFailover(home.ID) {
-		return fp.name(home.ID) + " runs an older version of Skep"
-	}
 	for _, v := range group {
 		// A move may copy for hours while the tasks run, and is abandoned if their home is lost, so it is no obstacle until
 		// it stops the tasks. A restore on another node continues without the home, and takes precedence over a failover.
@@ -138,8 +135,6 @@ func (fp *failoverPlanner) whyCannotTakeOver(group []*object.Volume, node string
 		return "its standby " + name + " is not up"
 	case n.Spec.Availability != swarm.NodeAvailabilityActive:
 		return "its standby " + name + " does not accept tasks"
-	case !fp.supportsFailover(node):
-		return "its standby " + name + " runs an older version of Skep"
 	}
 	for _, v := range group {
 		c := rules.CopyOn(v, node)
@@ -198,11 +193,6 @@ func (fp *failoverPlanner) whyTooFarBehind(group []*object.Volume, node string) 
 
 func tooOld(v *object.Volume, node string) string {
 	return fmt.Sprintf("the copy of volume %s on %s is older than max_loss allows", v.Name, node)
-}
-
-func (fp *failoverPlanner) supportsFailover(node string) bool {
-	n, ok := fp.snap.Nodes.Get(node)
-	return ok && object.FormatOf(&n.Description) >= rules.FailoverFormat
 }
 
 // whyLeaseNotReady returns why a group would not fail over now although its standby could run the tasks, or "".

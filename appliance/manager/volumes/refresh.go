@@ -88,9 +88,7 @@ func (cp *copier) batch(v *object.Volume, node string) []*object.Volume {
 		c := rules.CopyOn(m, node)
 		return c.Error != "" && cp.elapsed(c.Taken, max(2*every, time.Minute)) // one sync fails whenever a task restarts
 	}
-	home, _ := cp.snap.Nodes.Get(v.Home)
-	homeLacksGroups := object.FormatOf(&home.Description) < rules.GroupFormat
-	if homeLacksGroups || lags(v) {
+	if lags(v) {
 		return []*object.Volume{v}
 	}
 	return slices.DeleteFunc(cp.peers(v), func(m *object.Volume) bool {

@@ -38,7 +38,7 @@ const (
 func (mv *mover) mayBeVacant(v *object.Volume) bool {
 	home := mv.openHome(v)
 	mayHaveData := home == nil || (!home.Vacant && !mv.isInRelease(v, home))
-	if mayHaveData || mv.snap.Cluster().Level() < rules.GroupFormat { // a lower level cannot record it
+	if mayHaveData {
 		return false
 	}
 	// The spare copy that a move leaves for a day does not count. It is set aside if the volume starts again.

@@ -24,10 +24,9 @@ const (
 	verifySame  = 24 * time.Hour
 )
 
-// canVerify reports whether the home can verify a backup now, and the swarm can record the outcome.
+// canVerify reports whether the home can verify a backup now.
 func (bp *backupPlanner) canVerify(v *object.Volume) bool {
-	supported := bp.snap.Cluster().Level() >= rules.LineageFormat && rules.TriesBackups(bp.snap, v.Home)
-	return v.Target != "" && v.Move == nil && supported
+	return v.Target != "" && v.Move == nil
 }
 
 // verifyAsked reports whether a user's request for a verification is open, and can be carried out now.

@@ -42,7 +42,7 @@ func NewSwarm(req swarm.InitRequest, d swarm.NodeDescription, at address.Set, wi
 	if err != nil {
 		return identity.State{}, err
 	}
-	cluster.Format = object.FoundingFormat
+	cluster.Format = object.BaseFormat
 	cluster.WireGuard = wireGuard
 	id := identity.State{ClusterID: cluster.ID, NodeID: ident.NewID(), Advertise: at.Advertise.String()}
 	id.RaftID = ident.NewID()
