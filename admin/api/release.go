@@ -16,9 +16,6 @@ import (
 // stores the release, and the leader carries it out while the client follows its history. These are the bodies of
 // those requests. [object.Release] is the stored form, and explains the fields that the types here share with it.
 
-// ReleaseLevel is the format level of a swarm that stores releases.
-const ReleaseLevel = 5
-
 // NoReleases says why a swarm that stores releases has none of a stack.
 const NoReleases = "there is no such stack, or it was not deployed with 'skep stack deploy' or the dashboard"
 

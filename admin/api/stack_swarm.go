@@ -11,9 +11,6 @@ import (
 // "docker compose" does. How it is translated therefore depends on more than its text: on how the stack was deployed
 // before, on the versions of the nodes, and on the existing volumes. StackSwarm gives those facts to package compose.
 
-// ComposeLevel is the format level of a server that runs services as Compose does.
-const ComposeLevel = 4
-
 // ImageVolumesPath is the route for the paths that the image in the parameter image declares.
 const ImageVolumesPath = "/skep/image-volumes"
 
@@ -30,8 +27,6 @@ type StackSwarm struct {
 	Nodes   []swarm.Node
 	Volumes []volume.Volume
 	Holders func(names []string) VolumeHolders
-	// UpToDate is set if all nodes have [ComposeLevel].
-	UpToDate bool
 	// HasVolume reports whether the swarm has a volume of a name, and whether a node has a local one.
 	HasVolume func(name string) (ofSwarm, local bool)
 	// ImageVolumes returns the paths that an image declares with VOLUME. It is called concurrently.

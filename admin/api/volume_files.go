@@ -35,9 +35,6 @@ type FillRequest struct {
 	Services []swarm.ServiceSpec `json:",omitempty"`
 }
 
-// PlacementLevel is the format level of a manager that reads [FillRequest.Services].
-const PlacementLevel = 6
-
 // HostPathsRequest asks a node which of the paths it has or, at [HostDirectoriesPath], to make them.
 type HostPathsRequest struct{ Paths []string }
 

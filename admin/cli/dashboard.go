@@ -13,7 +13,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"skep/admin/cli/apiclient"
-	"skep/admin/cli/stackcmd"
 	"skep/admin/dashboard"
 )
 
@@ -53,7 +52,6 @@ func serveDashboard(ctx context.Context, docker command.Cli, port uint16) error 
 	}
 	defer transport.CloseIdleConnections()
 	gateway := dashboard.NewGateway(resp.Request.URL.Host, transport)
-	gateway.Node = stackcmd.ForOlderNodes(docker, gateway.Node)
 	_, _ = fmt.Fprintln(docker.Err(), "Open this address in a browser. The link works only once. Press Ctrl-C to stop the dashboard.")
 	_, _ = fmt.Fprintln(docker.Out(), gateway.URL(l.Addr().String()))
 	return gateway.Run(ctx, l)

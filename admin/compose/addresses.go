@@ -17,9 +17,8 @@ import (
 // addresses translates the fixed addresses of a stack.
 type addresses struct {
 	*report
-	networks map[string]types.NetworkConfig
-	// earlier is [Options.Earlier].
-	isProject, earlier bool
+	networks  map[string]types.NetworkConfig
+	isProject bool
 	// taken has the addresses that services ask for, as "NETWORK ADDRESS".
 	taken map[string]bool
 }
@@ -52,8 +51,6 @@ func (r addresses) fixAddress(s *types.ServiceConfig, network, option, value str
 		r.warnIgnored(at, howToSwitch)
 	case err != nil:
 		r.fail(at, "%.100q is not a valid address for this key", value)
-	case r.earlier: // the server would ignore the option
-		r.rejectInProject(at, noLabels+instead)
 	case !HasOneTask(s) || startsFirst(s):
 		r.rejectInProject(at, "the service has more than one task at a time"+instead)
 	default:

@@ -154,7 +154,7 @@ func (r *anonymous) nameVolume(s *types.ServiceConfig, target string) {
 		}
 	case strings.HasPrefix(s.Deploy.Mode, "global"): // it has no slots, and one local volume on each node
 		config.Name = name
-	case ofSwarm, HasOneTask(s) && r.stack.swarm.UpToDate && !local:
+	case ofSwarm, HasOneTask(s) && !local:
 		// A swarm volume holds its task on one node. Replicas get local volumes instead, so that
 		// they can start elsewhere when their node is lost.
 		config.Driver = object.VolumeDriver

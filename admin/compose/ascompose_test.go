@@ -64,7 +64,7 @@ func TestLoad_RunsServicesAsComposeDoes(t *testing.T) {
 		{services: "a: {image: web, scale: 2, networks: {default: {ipv4_address: 172.28.0.5}}}}" + subnet + " #", want: "more than one task"},
 		{services: "a: {image: web}, b: {image: web, network_mode: 'service:a'}", want: "move the ports that b serves from a to b"},
 	} {
-		known := &api.StackSwarm{Services: map[string]swarm.ServiceSpec{}, UpToDate: true, ImageVolumes: func(image string) ([]string, error) {
+		known := &api.StackSwarm{Services: map[string]swarm.ServiceSpec{}, ImageVolumes: func(image string) ([]string, error) {
 			return map[string][]string{"db": {"/data"}}[image], map[string]error{"away": errors.New("no answer")}[image]
 		}}
 		known.HasVolume = func(name string) (bool, bool) { return false, name == "s_local_anon.data.1" }

@@ -15,7 +15,7 @@ type Source struct {
 	Text []byte
 }
 
-// Options tell [Load] which files to read, and what the server supports.
+// Options tell [Load] which files to read.
 type Options struct {
 	// Files has at least one file. Later ones override earlier ones.
 	Files []Source
@@ -33,12 +33,6 @@ type Options struct {
 	Activate string
 	// Specification forces the files to be read as a Compose project, even if "docker stack deploy" would accept them.
 	Specification bool
-	// NoLabels is set if the server would ignore Skep's labels (see labels.go).
-	NoLabels bool
-	// NoDevices is for a server that would ignore the label for GPUs.
-	NoDevices bool
-	// Earlier is for a server below [api.ComposeLevel].
-	Earlier bool
 	// Swarm has what the server knows of the stack. It is nil if there is no server.
 	Swarm *api.StackSwarm
 }
@@ -73,8 +67,6 @@ type Project struct {
 	Notes, News []string
 	// Specification is set if the files were read by the Compose Specification.
 	Specification bool
-	// NeedsLabels is set if a service depends on a label that only Skep supports.
-	NeedsLabels bool
 	// Warnings are shown only at the first deploy to which they apply. Alerts are shown at every deploy.
 	Warnings, Alerts []string
 	// KindNote names the stack's kind, if this deploy decides or changes it.
@@ -114,8 +106,8 @@ func newReader(o Options, specification bool) *reader {
 	}
 }
 
-// runsAsCompose reports whether the server gives the services of a project the behaviour that they have under Compose.
-func (o Options) runsAsCompose() bool { return o.Swarm != nil && !o.Earlier }
+// runsAsCompose reports whether there is a server, which gives the services of a project the behaviour that they have under Compose.
+func (o Options) runsAsCompose() bool { return o.Swarm != nil }
 
 // top returns the scope of the files that the user has named.
 func (o Options) top() scope { return scope{dir: o.Dir, variables: o.Variables} }

@@ -36,7 +36,7 @@ func loadProject(o Options) (Project, error) {
 	return r.finish(r.readSpecification())
 }
 
-// kind returns what earlier deploys have decided, or "". An earlier server has no record of that.
+// kind returns what earlier deploys have decided, or "".
 func (o Options) kind() object.StackKind {
 	if !o.runsAsCompose() {
 		return ""

@@ -30,18 +30,12 @@ func containerLabel(key string) string {
 	return ""
 }
 
-const noLabels = "the server is not Skep, or some of its nodes have an older version"
-
-// labeler sets the labels that replace Compose keys. If the server would ignore a label, it reports that instead.
+// labeler sets the labels that replace Compose keys.
 type labeler struct {
 	*report
 	// disk and dir are for seccomp profiles.
 	disk *disk
 	dir  string
-	// noLabels and noDevices are those of [Options].
-	noLabels, noDevices bool
-	// needed is set once a service depends on a label.
-	needed bool
 }
 
 // label sets a label for the key at a path, unless the value is empty.
@@ -49,16 +43,7 @@ func (r *labeler) label(labels *types.Labels, name, value string, at keyPath) {
 	if value == "" {
 		return
 	}
-	r.needed = true
 	switch own, set := (*labels)[name]; {
-	case r.noLabels && name == labelspec.After:
-		r.warnIgnored(at, noLabels)
-	case r.noLabels && name == labelspec.PublishAddress:
-		r.rejectInProject(at, "the ports would not be bound to "+value+", but open on all addresses: "+noLabels)
-	case r.noLabels:
-		r.rejectInProject(at, noLabels)
-	case r.noDevices && len(labelspec.DeviceRequests(map[string]string{name: value})) > 0:
-		r.rejectInProject(at, "the server has an older version of Skep, which does not support CDI devices for tasks")
 	case set && own != value:
 		r.warnIgnored(at, "the label "+name+" is also set, and takes precedence")
 	default:
@@ -124,7 +109,7 @@ func (r *labeler) labelValue(v any, at keyPath) string {
 // labelContainer sets the label for a key, unless a node would refuse its value.
 func (r *labeler) labelContainer(s *types.ServiceConfig, v any, at keyPath) {
 	name, value := containerLabel(at.key()), r.labelValue(v, at)
-	if err := labelspec.Apply(map[string]string{name: value}, &container.Config{}, &container.HostConfig{}); err != nil && !r.noLabels {
+	if err := labelspec.Apply(map[string]string{name: value}, &container.Config{}, &container.HostConfig{}); err != nil {
 		r.rejectInProject(at, err.Error())
 		return
 	}
@@ -148,7 +133,7 @@ func (r *labeler) labelItem(item any, at keyPath) string {
 
 // seccompProfile returns the profile in a file, as docker run sends it.
 func (r *labeler) seccompProfile(name string, at keyPath) string {
-	if name == "unconfined" || name == "builtin" || name == "default" || r.noLabels {
+	if name == "unconfined" || name == "builtin" || name == "default" {
 		return name
 	}
 	var profile bytes.Buffer

@@ -26,9 +26,9 @@ func (r *reader) translate() {
 	r.ports.rename(written)
 
 	stack := deployedStack{name: r.out.Name, swarm: r.Swarm}
-	labels := &labeler{report: r.report, disk: r.documents.disk, dir: r.Dir, noLabels: r.NoLabels, noDevices: r.NoDevices}
+	labels := &labeler{report: r.report, disk: r.documents.disk, dir: r.Dir}
 	nets := networks{report: r.report, config: c, isProject: isProject, stack: stack, lastFile: sync.OnceValue(stack.lastFile)}
-	fixed := addresses{report: r.report, networks: c.Networks, isProject: isProject, earlier: r.Earlier, taken: map[string]bool{}}
+	fixed := addresses{report: r.report, networks: c.Networks, isProject: isProject, taken: map[string]bool{}}
 	images := &builds{report: r.report, stack: r.out.Name, top: r.top(), isProject: isProject, payloads: r.payloads, secrets: c.Secrets}
 	nets.replaceBridges()
 	byName := map[string]*types.ServiceConfig{}
@@ -62,7 +62,6 @@ func (r *reader) translate() {
 		nets.tidyAliases(s)
 	}
 	r.out.Builds = images.order(byName, r.out.dependsOn)
-	r.out.NeedsLabels = labels.needed
 	if isProject {
 		protectBraces(c)
 	}

@@ -52,9 +52,8 @@ type world struct {
 	decided  []object.MountDecision
 	running  swarm.ContainerSpec
 	// image is that of the running service, if it is not web.
-	image string
-	// earlier is set if the nodes have format level 4.
-	earlier, allowEmpty, stackFile bool
+	image                 string
+	allowEmpty, stackFile bool
 }
 
 func (w world) known() *api.StackSwarm {
@@ -69,9 +68,6 @@ func (w world) known() *api.StackSwarm {
 		n := swarm.Node{ID: strings.ToUpper(name), Spec: swarm.NodeSpec{Role: "manager", Availability: "active"}, Status: swarm.NodeStatus{State: "ready"}}
 		n.Description.Hostname = name
 		n.Description.Engine.Labels = object.WithFormat(nil)
-		if w.earlier {
-			n.Description.Engine.Labels[labelspec.Format] = "4"
-		}
 		known.Nodes = append(known.Nodes, n)
 	}
 	return known
@@ -172,11 +168,6 @@ func TestDecide_SaysWhatEachMountBecomes(t *testing.T) {
 		{text: web("./data:/d") + other + "[./data:/d]}", want: `skep.shared-with: '{"s_dir.data":["s_other"]}'`},
 		{text: web("vol:/d") + other + "[vol:/d:ro]}\nvolumes: {vol: }", want: `skep.shared-with: '{"s_vol":[]}'`},
 		{text: web("./data:/d") + "x-skep: {./data: {shared: true}}", want: `skep.shared-with: '{"s_dir.data":["*"]}'`},
-		{world: world{earlier: true}, text: web("./data:/d") + other + "[./data:/d]}", want: `driver_opts: shared: "true"`},
-		{
-			world: world{earlier: true}, text: "services: {web: {image: w, volumes: [vol:/d], deploy: {update_config: {order: start-first}}}}\nvolumes: {vol: }",
-			want: "order: stop-first",
-		},
 		{text: web("./data:/d") + other + "[./data/rows:/r:ro]}", want: "read_only: true volume: nocopy: true subpath: rows"},
 		{text: web("./certs:/c:ro") + other + "[./certs/live:/l]}", want: "source: s_dir.certs.live target: /c/live read_only: true"},
 		{text: web(".:/app, ./app.conf:/c:ro, ./data:/d"), want: "/c is uploaded with the stack, read-only (SIZE) web: ./data at /d is in the new volume s_dir,"},
@@ -237,7 +228,6 @@ func TestDecide_SaysWhatEachMountBecomes(t *testing.T) {
 		{world: world{running: bound, aIsDown: true}, text: web("./data:/d"), want: "bind mount of /srv/s/data on a"},
 		{world: world{running: bound, onA: []string{"/srv/s/data"}}, text: "services: {renamed: {image: web, volumes: [./data:/d]}}", want: "bind mount of /srv/s/data on a"},
 		{world: world{running: bound, onA: []string{"/srv/s/data"}}, text: web("./data:/d, ./data/x:/x") + copies, want: "/x is in the new volume s_dir.data, which gets the files of /srv/s/data on a"},
-		{world: world{running: bound, onA: []string{"/srv/s/data"}, earlier: true}, text: web("./data:/d") + copies, want: "loses: web has its data"},
 		{world: world{running: bound, onA: []string{"/srv/s/data"}}, text: web("./init:/d"), want: "web has its data at /d in /srv/s/data on a node"},
 		{world: world{running: bound}, text: web("./data:/d"), want: "the new volume"},
 		{world: world{volumes: volumeOf("./data"), onA: []string{"data"}}, text: web("./data:/d:ro"), want: "is the volume old"},

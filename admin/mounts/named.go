@@ -80,7 +80,7 @@ func decideNamed(in Input, p Plan) ([]*Named, error) {
 	}
 	// Which services must share a node depends on what the other volumes would be, so the table is applied twice.
 	for i, v := range p.Named {
-		facts[i].apart = !s.AllHave(api.ComposeLevel) || !p.fitOneNode(s, v.linked(p.Named))
+		facts[i].apart = !p.fitOneNode(s, v.linked(p.Named))
 	}
 	for i, v := range p.Named {
 		v.As = firstMatch(namedRules(), facts[i])
@@ -152,9 +152,6 @@ func (v *Named) IsUnfinished() bool { return v.Exists && !v.Filled && v.Record.k
 func (v *Named) Request(s *Swarm) volume.CreateRequest {
 	req := volume.CreateRequest{Name: v.Name, Driver: object.VolumeDriver, Labels: orNew(maps.Clone(v.config.Labels))}
 	req.Labels[api.StackLabel] = s.Stack
-	if !s.ManagersHave(VersionsLevel) { // they would refuse a second writing service, even one that a later file adds
-		req.DriverOpts = map[string]string{"shared": "true"}
-	}
 	return req
 }
 

@@ -51,7 +51,7 @@ func findOrigin(in Input, paths []*Path, v *Folder) (*Origin, error) {
 	}
 	hasOneSource := len(found) == 1 && found[0].Node.Answered
 	// If the folder cannot be copied, the volume gets no origin. Should a service lose data by that, [Losses] has it.
-	if !hasOneSource || found[0].Node.level() < VersionsLevel {
+	if !hasOneSource {
 		return nil, nil
 	}
 	// The deployment does not stop a service that is not in the file, and the copy would miss its later writes.

@@ -17,7 +17,6 @@ import (
 // The swarm protects a volume from a second writer, unless the volume has the option shared. In a Compose project,
 // however, several services may mount one folder on purpose. This file tells the swarm which services those are:
 // each writer gets a label that lists its "partners", the services that may write to the volume at the same time.
-// Managers below [VersionsLevel] do not know that label, and get the option shared instead.
 
 // sharing is a swarm volume, with the services that mount it writable in the file.
 type sharing struct {
@@ -85,30 +84,23 @@ func listsPartners(swarm *Swarm, s *types.ServiceConfig, volume string) bool {
 }
 
 // mountSaysShared reports whether the mounts of a folder's volume get the option shared although the user has not
-// asked for it. Managers below [VersionsLevel] need it to allow several writers. With later managers, a service that
-// already has the option keeps it, because removing it would restart the service.
+// asked for it. A service that already has
+// the option keeps it, because removing it would restart the service.
 func (v *Folder) mountSaysShared(swarm *Swarm) bool {
-	if writers := v.writers(); !swarm.ManagersHave(VersionsLevel) {
-		return len(writers) > 1 || slices.ContainsFunc(writers, func(s *types.ServiceConfig) bool { return writesBesideItself(s) || compose.Overlaps(s) })
-	}
 	return slices.ContainsFunc(v.Services(), func(s *types.ServiceConfig) bool { return swarm.runningOption(s, v.Name, "shared") == "true" })
 }
 
 // addPartners gives a service the label that lists its partners for each volume that it writes to.
 func addPartners(in Input, s *types.ServiceConfig, sharings []sharing) {
 	all := map[string][]string{}
-	managersShare := in.Swarm.ManagersHave(VersionsLevel)
 	for _, shared := range sharings {
 		if !slices.Contains(shared.writers, s) {
 			continue
 		}
-		if !shared.byAnybody && !managersShare {
-			stopFirst(in, s, shared.volume)
-		}
 		// Adding the label to an existing job would run the job again. It can do without, because the
 		// labels of the other writers name it.
 		restingJob := strings.HasSuffix(s.Deploy.Mode, "-job") && in.Swarm.RunsWith(s, shared.volume) && !listsPartners(in.Swarm, s, shared.volume)
-		if managersShare && !restingJob {
+		if !restingJob {
 			all[shared.volume] = shared.partners(in.Swarm, s)
 		}
 	}
@@ -132,19 +124,4 @@ func (shared sharing) partners(swarm *Swarm, s *types.ServiceConfig) []string {
 	}
 	slices.Sort(names)
 	return names
-}
-
-// stopFirst changes start-first to stop-first, so that an old and a new task never write to the volume
-// together. Managers from [VersionsLevel] on do that themselves.
-func stopFirst(in Input, s *types.ServiceConfig, volume string) {
-	changed := false
-	for _, c := range []*types.UpdateConfig{s.Deploy.UpdateConfig, s.Deploy.RollbackConfig} {
-		if c != nil && c.Order == "start-first" {
-			c.Order = "stop-first"
-			changed = true
-		}
-	}
-	if changed {
-		in.warn("%s is updated stop-first, because with start-first two of its tasks would write to volume %s", s.Name, volume)
-	}
 }

@@ -16,10 +16,6 @@ import (
 	"skep/store/object"
 )
 
-// VersionsLevel is the format level from which nodes bring a folder's edits to its volume, and managers know which
-// services share a volume.
-const VersionsLevel = 5
-
 // Swarm is a snapshot of a stack and the nodes, taken before a deploy.
 type Swarm struct {
 	Stack string
@@ -105,8 +101,6 @@ func (n *Node) Suits(s *types.ServiceConfig) bool {
 // Architecture returns that of the node's processor.
 func (n *Node) Architecture() string { return n.member.Description.Platform.Architecture }
 
-func (n *Node) level() object.Format { return object.FormatOf(&n.member.Description) }
-
 func names(nodes []*Node) string {
 	var list []string
 	for _, n := range nodes {
@@ -118,16 +112,6 @@ func names(nodes []*Node) string {
 // Where returns the nodes that meet a condition.
 func (s *Swarm) Where(is func(*Node) bool) []*Node {
 	return slices.DeleteFunc(slices.Clone(s.Nodes), func(n *Node) bool { return !is(n) })
-}
-
-// AllHave reports whether all nodes support a format level.
-func (s *Swarm) AllHave(level object.Format) bool {
-	return !slices.ContainsFunc(s.Nodes, func(n *Node) bool { return n.level() < level })
-}
-
-// ManagersHave reports whether all managers support a format level.
-func (s *Swarm) ManagersHave(level object.Format) bool {
-	return !slices.ContainsFunc(s.Nodes, func(n *Node) bool { return n.level() < level && n.member.Spec.Role == swarm.NodeRoleManager })
 }
 
 // NameOf returns the full name of a service of the file.

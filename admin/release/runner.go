@@ -200,14 +200,6 @@ func minutesOrSeconds(d time.Duration) string {
 	return fmt.Sprintf("%.0f seconds", d.Seconds())
 }
 
-// Progress returns a copy of a release that is deploying, with the present states of its services.
-func Progress(r *object.Release, now State) *object.Release {
-	r = object.Copy(r)
-	statuses, _ := now.evaluate(r, time.Now())
-	recordStatuses(r, statuses)
-	return r
-}
-
 // finish gives a release its outcome, and lists the services that caused a failure in r.Error.
 func finish(r *object.Release, outcome object.Outcome, statuses map[string]serviceStatus) {
 	var lines []string

@@ -15,9 +15,6 @@ import (
 // remove a file that is still as a deploy has sent it. If one edit cannot be made, none is: the files of a database
 // fit only each other, and so do those of a program. A rollback is a merge whose next version is an earlier one.
 
-// MergeLevel is the format level from which a node merges. An earlier one changes no volume that a task has written to.
-const MergeLevel = 6
-
 // Volume is what [Merge] needs to know of a volume. Neither method follows a link.
 type Volume interface {
 	// Look describes one path.

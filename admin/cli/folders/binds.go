@@ -67,8 +67,6 @@ func (p *Plan) compareBinds(in mounts.Input, onNode describers) {
 			edited, err := folder.edits(in.Checkout.Dir, onNode(n.ID))
 			where := fmt.Sprintf("service %s bind-mounts %s on node %s", m.Service.Name, m.NodePath, n.Name)
 			switch {
-			case errors.Is(err, apiclient.ErrNoRoute):
-				alert(in, "%s, and changes to %s are neither deployed nor detected until Skep is updated on the managers", where, m.Key)
 			case err != nil:
 				p.withhold(fmt.Sprintf("changes to %s are not deployed, because %s, which cannot be compared: %v", m.Key, where, err),
 					fmt.Sprintf("Deploy again when %s responds. %s", n.Name, p.mounts.Remedy(in, m)))

@@ -34,9 +34,6 @@ func (v *volume) report(ctx context.Context, in mounts.Input, ask asker) (withhe
 		if change != nil {
 			v.Edits += describeEdits(*change)
 		}
-		if v.comparison == unknown && !in.Swarm.AllHave(filetree.MergeLevel) { // otherwise the release has the outcome
-			alert(in, "changes to %s are applied to volume %s only if no task has written to it, and its home node cannot be queried to check that: %v", v.Key, v.Name, v.obstacle)
-		}
 	case v.comparison == arrives:
 		// The services already carry this version, so no task is replaced, but the volume lacks it. A job of
 		// a failed release may have brought another version, or the tasks are yet to start.
@@ -116,21 +113,6 @@ func (v *volume) unmerged(ctx context.Context, ask asker) []string {
 		return []string{fmt.Sprintf("changes to %s are not deployed, because %s: %s", v.Key, why, filetree.Some(pathsOf(edited)))}
 	}
 	return nil
-}
-
-// Missed returns warnings for the edits that were sent and have not arrived, because a task has written to their
-// volume during the deploy. A swarm whose nodes all merge says that itself.
-func (p *Plan) Missed(ctx context.Context) (warnings []string) {
-	for _, v := range p.volumes {
-		if v.Edits == "" || p.swarm.AllHave(filetree.MergeLevel) {
-			continue
-		}
-		now, err := homeAsker(p.client, p.swarm)(ctx, v.Name, filetree.Question{Version: v.here.version})
-		if err == nil && now.Given != v.here.version && !now.Unwritten() {
-			warnings = append(warnings, fmt.Sprintf("changes to %s were not deployed, because a task wrote to volume %s during the deploy", v.Key, v.Name))
-		}
-	}
-	return warnings
 }
 
 // editedFile is a file of this machine that a node lacks, or has with other content. theirs is the time of the node's file,

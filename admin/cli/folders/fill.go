@@ -40,7 +40,7 @@ const (
 )
 
 // unfilled returns the volumes that are filled before the release or, with late, after it has sent all services. A
-// node's folder can be copied only once its writers have ended, and earlier managers choose a home only for a task.
+// node's folder can be copied only once its writers have ended.
 // A named volume starts empty, so its value is nil.
 func (p *Plan) unfilled(late bool) map[string]*volume {
 	all := map[string]*volume{}
@@ -55,7 +55,7 @@ func (p *Plan) unfilled(late bool) map[string]*volume {
 		}
 	}
 	maps.DeleteFunc(all, func(_ string, v *volume) bool {
-		mustWait := !p.swarm.ManagersHave(api.PlacementLevel) || v != nil && v.From != nil
+		mustWait := v != nil && v.From != nil
 		return mustWait != late
 	})
 	return all

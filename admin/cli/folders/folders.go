@@ -14,7 +14,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"maps"
 	"slices"
 	"sync"
 
@@ -61,12 +60,6 @@ type Plan struct {
 
 // Prepare makes the plan for a project, and rewrites the project by it.
 func Prepare(ctx context.Context, c client.APIClient, project Project) (*Plan, error) {
-	if project.Known == nil {
-		for _, source := range slices.Sorted(maps.Keys(project.Folders)) {
-			project.Warnings = append(project.Warnings, project.Folders[source].Place+": it has no effect: the server is not Skep, or runs an older version")
-		}
-		return &Plan{}, nil
-	}
 	in := mounts.Input{Project: project.Project, Checkout: project.Checkout, AllowEmpty: project.AllowEmpty}
 	if err := lookAtCheckout(&in); err != nil {
 		return nil, err
@@ -125,10 +118,8 @@ func plan(ctx context.Context, in mounts.Input, ask asker, onNode describers) (_
 	findLeftBehind(in, p.mounts.Paths, onNode)
 	p.bindRemedies = bindRemedies(in, p.mounts)
 	mounts.Rewrite(in, p.mounts)
-	if in.Swarm.AllHave(mounts.VersionsLevel) {
-		for i := range in.Project.Config.Services {
-			addJobInputs(&in.Project.Config.Services[i], p.mounts.Paths)
-		}
+	for i := range in.Project.Config.Services {
+		addJobInputs(&in.Project.Config.Services[i], p.mounts.Paths)
 	}
 	losses := mounts.Losses(in, p.mounts, func(volume string) mounts.Content { return ask.content(ctx, volume) })
 	if len(losses) > 0 && !in.AllowEmpty {

@@ -355,17 +355,13 @@ func TestContent_HasAllThatTheMountsNeed(t *testing.T) {
 }
 
 func TestRule7_NewVolumesAreFilledBeforeTheRelease(t *testing.T) {
-	for level, wantEarly := range map[string]int{"6": 2, "5": 0} {
-		manager := swarm.Node{Spec: swarm.NodeSpec{Role: swarm.NodeRoleManager}}
-		manager.Description.Engine.Labels = map[string]string{labelspec.Format: level}
-		w := world{dir: newFolder(t), known: api.StackSwarm{Nodes: []swarm.Node{manager}}}
-		p, _, err := w.plan(t, web("./data:/d, vol:/v")+"volumes: {vol: }")
-		if err != nil {
-			t.Fatal(err)
-		}
-		if early := len(p.unfilled(false)); early != wantEarly || p.Pending() != (early == 0) {
-			t.Errorf("level %s: %d are filled first, and the release waits for %v", level, early, p.Awaited())
-		}
+	w := world{dir: newFolder(t), known: api.StackSwarm{Nodes: []swarm.Node{{Spec: swarm.NodeSpec{Role: swarm.NodeRoleManager}}}}}
+	p, _, err := w.plan(t, web("./data:/d, vol:/v")+"volumes: {vol: }")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if early := len(p.unfilled(false)); early != 2 || p.Pending() {
+		t.Errorf("%d are filled first, and the release waits for %v", early, p.Awaited())
 	}
 }
 

@@ -95,10 +95,10 @@ func (a archive) ignoredParts() []ignoredPart {
 	return append(built, others...)
 }
 
-// leaveOut takes ignored paths out of the version, and reports whether the rest has one. It does not if a node would
-// take them for deleted: one that cannot merge, or any if the whole folder is ignored.
-func (v *volume) leaveOut(s *mounts.Swarm, paths []string) bool {
-	if len(paths) == 0 || !s.AllHave(filetree.MergeLevel) || v.isIgnored() {
+// leaveOut takes ignored paths out of the version, and reports whether the rest has one. It does not if the whole
+// folder is ignored, because a node would take them for deleted.
+func (v *volume) leaveOut(paths []string) bool {
+	if len(paths) == 0 || v.isIgnored() {
 		return false
 	}
 	rest := v.travelling.without(paths)
@@ -115,7 +115,7 @@ func (v *volume) leaveOut(s *mounts.Swarm, paths []string) bool {
 
 // shrink leaves out ignored parts of a version that is too large or unreadable, and reports whether it did. The first
 // call leaves out data and what is too large by itself, and each further call the part that is needed least.
-func (v *volume) shrink(s *mounts.Swarm) bool {
+func (v *volume) shrink() bool {
 	var omitted []ignoredPart
 	if v.omitted == nil {
 		for _, part := range v.travelling.ignoredParts() {
@@ -131,7 +131,7 @@ func (v *volume) shrink(s *mounts.Swarm) bool {
 		for _, part := range omitted {
 			paths = append(paths, part.path)
 		}
-		if v.leaveOut(s, paths) {
+		if v.leaveOut(paths) {
 			v.omitted = append(v.omitted, omitted...)
 			return true
 		}

@@ -51,7 +51,7 @@ func (p *Plan) codeLabel(ctx context.Context, in mounts.Input, s *types.ServiceC
 		}
 	}
 	version := sync.OnceValue(func() string { return versionOf(code) })
-	mayRestart := !in.Swarm.Restricted && in.Swarm.AllHave(mounts.VersionsLevel)
+	mayRestart := !in.Swarm.Restricted
 	_, exists := in.Swarm.Services[in.Swarm.NameOf(s)]
 	if !exists && mayRestart && slices.ContainsFunc(code, boundCode.mayBeRewritten) {
 		return version()

@@ -1,7 +1,6 @@
 package folders
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -60,11 +59,6 @@ func (p *Plan) Send(ctx context.Context, out command.Streams, specs []swarm.Serv
 
 // Unsent returns the names of the secrets that the project refers to, and that [Plan.Send] would create.
 func (p *Plan) Unsent() []string { return slices.Sorted(maps.Keys(p.parts.unsent)) }
-
-// CreatesVolumes reports whether [Plan.Send] creates a swarm volume for a named one.
-func (p *Plan) CreatesVolumes() bool {
-	return slices.ContainsFunc(p.mounts.Named, (*mounts.Named).IsNew)
-}
 
 // create creates a volume, marked as waiting for its first files (see fill.go).
 func (p *Plan) create(ctx context.Context, req volumetypes.CreateRequest) error {
@@ -177,40 +171,4 @@ func createSubpath(ctx context.Context, c client.APIClient, m *mounts.Path) erro
 	defer content.Close()
 	_, err := files.CopyToContainer(ctx, v.Name, client.CopyToContainerOptions{DestinationPath: "/", Content: content})
 	return err
-}
-
-// Tidy removes the stack's secrets with packed files that are no longer used by a service, by the spec that it would
-// roll back to, or by a task that is meant to run. Other secrets are never removed.
-func (p *Plan) Tidy(ctx context.Context) error {
-	if p.swarm == nil {
-		return nil
-	}
-	secrets, secretsErr := p.client.SecretList(ctx, client.SecretListOptions{Filters: ofStack(p.swarm.Stack)})
-	services, servicesErr := p.client.ServiceList(ctx, client.ServiceListOptions{Filters: ofStack(p.swarm.Stack)})
-	tasks, tasksErr := p.client.TaskList(ctx, client.TaskListOptions{Filters: ofStack(p.swarm.Stack).Add("desired-state", "running")})
-	if err := cmp.Or(secretsErr, servicesErr, tasksErr); err != nil {
-		return err
-	}
-	needed := map[string]bool{}
-	need := func(spec swarm.TaskSpec) {
-		for _, ref := range cmp.Or(spec.ContainerSpec, &swarm.ContainerSpec{}).Secrets {
-			needed[ref.SecretID] = true
-		}
-	}
-	for _, s := range services.Items {
-		need(s.Spec.TaskTemplate)
-		need(cmp.Or(s.PreviousSpec, &s.Spec).TaskTemplate)
-	}
-	for _, t := range tasks.Items {
-		need(t.Spec)
-	}
-	for _, s := range secrets.Items {
-		if needed[s.ID] || !api.IsPartName(s.Spec.Name) {
-			continue
-		}
-		if _, err := p.client.SecretRemove(ctx, s.ID, client.SecretRemoveOptions{}); err != nil {
-			return err
-		}
-	}
-	return nil
 }

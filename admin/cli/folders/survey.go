@@ -3,8 +3,6 @@ package folders
 import (
 	"cmp"
 	"context"
-	"errors"
-	"fmt"
 	"net/http"
 	"net/url"
 	"slices"
@@ -117,15 +115,12 @@ type asker func(ctx context.Context, volume string, q filetree.Question) (filetr
 func homeAsker(c client.APIClient, s *mounts.Swarm) asker {
 	return func(ctx context.Context, volume string, q filetree.Question) (state filetree.State, _ error) {
 		switch {
-		case s.Volumes[volume].Homeless && s.AllHave(mounts.VersionsLevel):
+		case s.Volumes[volume].Homeless:
 			return filetree.State{Version: filetree.Version(nil)}, nil
 		case s.Restricted:
 			return askAsOperator(ctx, c, s, api.FolderComparison{Volume: volume, Question: q})
 		}
 		err := apiclient.Post(ctx, c, apiclient.Query(api.VolumeComparePath, "volume", volume), q, &state)
-		if errors.Is(err, apiclient.ErrNoRoute) {
-			err = errors.New("the node or the server runs an older version of Skep")
-		}
 		return state, err
 	}
 }
@@ -133,9 +128,6 @@ func homeAsker(c client.APIClient, s *mounts.Swarm) asker {
 // askAsOperator has the manager compare a folder, for a user who may not ask the node.
 func askAsOperator(ctx context.Context, c client.APIClient, s *mounts.Swarm, req api.FolderComparison) (state filetree.State, _ error) {
 	err := apiclient.Post(ctx, c, "/skep/stacks/"+url.PathEscape(s.Stack)+"/compare", req, &state)
-	if errors.Is(err, apiclient.ErrNoRoute) {
-		err = fmt.Errorf("only admins can do that until Skep is updated on the managers: %w", err)
-	}
 	return state, err
 }
 

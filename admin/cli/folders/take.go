@@ -33,7 +33,7 @@ const patienceForWriters = 30 * time.Minute
 func (v *volume) carryFirst(in mounts.Input, p parts) {
 	isOwn := v.From.Path == filepath.ToSlash(v.Source)
 	isTracked := func(f localFile) bool { return v.tracked[f.Path] && !filetree.IsPlaceholder(f.Path) }
-	if !in.Swarm.AllHave(filetree.MergeLevel) || v.isIgnored() || isOwn && !slices.ContainsFunc(v.here.files, isTracked) {
+	if v.isIgnored() || isOwn && !slices.ContainsFunc(v.here.files, isTracked) {
 		return
 	}
 	isState := func(f localFile) bool { return filetree.IsState(f.Path) || filetree.MarksDatabase(f.Path) }
@@ -48,7 +48,7 @@ func (v *volume) carryFirst(in mounts.Input, p parts) {
 			data = append(data, f.Path)
 		}
 	}
-	v.leaveOut(in.Swarm, data) // only as far as git ignores it
+	v.leaveOut(data) // only as far as git ignores it
 	if v.here.version != "" && !slices.ContainsFunc(v.here.files, isState) {
 		v.comparison = arrives
 		_ = v.carry(in, p) // the copy does not need it, and the next edit warns that it is missing
@@ -76,7 +76,7 @@ func (f filler) take(ctx context.Context, v *volume) error {
 	if err = f.applyFirstEdits(ctx, v, isCopied); err != nil {
 		return err
 	}
-	if isCopied && v.here.version != "" && f.swarm.AllHave(filetree.MergeLevel) {
+	if isCopied && v.here.version != "" {
 		// Without a record, the next edit would look like a conflict with a task.
 		_ = v.record(ctx, homeAsker(f.client, f.swarm), time.Time{}) // the next deploy without edits tries again
 	}

@@ -89,8 +89,6 @@ func (v *volume) compare(ctx context.Context, in mounts.Input, ask asker) compar
 		return unknown
 	case v.here.version == "":
 		return tooLarge
-	case !v.Filled && !in.Swarm.AllHave(mounts.VersionsLevel):
-		return notCompared
 	case v.state.Given == v.here.version, v.state.Claimable(v.here.version, v.Created):
 		return unedited
 	case !v.Filled, v.state.Unwritten():
@@ -147,7 +145,7 @@ func (v *volume) list(in mounts.Input) {
 	v.travelling.ignore, v.rulesErr = readIgnore(v.Source, in.Checkout.Dir, v.File)
 	v.here, v.obstacle = v.travelling.list()
 	if v.here.version == "" { // it is too large or unreadable, perhaps only because of uploads or a database
-		v.shrink(in.Swarm)
+		v.shrink()
 	}
 	if own := umaskOf(in.Checkout); own&0o004 != 0 { // a version says whether all may read a file
 		usual := own.as(usualUmask, v.travelling)
@@ -184,7 +182,7 @@ func (v *volume) needsVersion(swarm *mounts.Swarm, s *types.ServiceConfig) bool 
 	case v.comparison == unedited: // its next task would bring another version than the volume has
 		return running != v.state.Given
 	case v.comparison == unknown: // the node decides
-		return running != "" || !swarm.RunsWith(s, v.Name) && swarm.AllHave(filetree.MergeLevel)
+		return running != "" || !swarm.RunsWith(s, v.Name)
 	}
 	return v.comparison == arrives
 }
@@ -196,7 +194,7 @@ func (v *volume) carry(in mounts.Input, p parts) (err error) {
 	}
 	if change := v.state.Change; change != nil {
 		// They would not arrive, and a program here may be writing them.
-		v.leaveOut(in.Swarm, v.dataIn(*change))
+		v.leaveOut(v.dataIn(*change))
 	}
 	updated := slices.DeleteFunc(v.Services(), func(s *types.ServiceConfig) bool { return !v.needsVersion(in.Swarm, s) })
 	var names []string
@@ -206,7 +204,7 @@ func (v *volume) carry(in mounts.Input, p parts) (err error) {
 		}
 	}
 	if slices.ContainsFunc(updated, func(s *types.ServiceConfig) bool { return !p.fits(s, names) }) {
-		if v.shrink(in.Swarm) {
+		if v.shrink() {
 			return v.carry(in, p)
 		}
 		updated = nil // all keep the version that they have

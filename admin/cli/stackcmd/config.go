@@ -101,13 +101,13 @@ func merged(ctx context.Context, docker command.Cli, o compose.Options) (_ []byt
 	return compose.Merged(o)
 }
 
-// optionalServer returns the server if it responds quickly and supports Compose projects. "stack config" also works
+// optionalServer returns the server if it responds quickly and is Skep. "stack config" also works
 // without a server.
 func optionalServer(ctx context.Context, docker command.Cli) (_ target, responds bool) {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
 	s, err := askServer(ctx, docker)
-	return s, err == nil && s.runsAsCompose()
+	return s, err == nil
 }
 
 // writeInline writes the secrets and configs that have no file to a directory, and makes the project refer to those

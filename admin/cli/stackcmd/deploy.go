@@ -1,7 +1,7 @@
 package stackcmd
 
 import (
-	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -12,7 +12,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"skep/admin/api"
-	"skep/admin/cli/apiclient"
 	"skep/admin/compose"
 )
 
@@ -28,8 +27,6 @@ type deployer struct {
 	built map[string]string
 	// warned has the warnings that were printed. The server repeats those of its first check.
 	warned map[string]bool
-	// isAnnounced is set once the user has been told of a higher format level.
-	isAnnounced bool
 }
 
 func extendDeploy(cmd *cobra.Command, docker command.Cli) {
@@ -53,10 +50,10 @@ func (d *deployer) run(cmd *cobra.Command, args []string) error {
 		return fmt.Errorf("invalid option %s for flag --resolve-image", mode)
 	}
 	o, first, s, err := d.read(cmd, d.docker, args[0])
-	if err != nil {
-		return err
+	if errors.Is(err, errNotSkep) {
+		return d.handToDocker(cmd, args)
 	}
-	if err = s.checkAtomic(d.atomic); err != nil {
+	if err != nil {
 		return err
 	}
 	if !cmd.Flags().Changed("build") {
@@ -66,8 +63,18 @@ func (d *deployer) run(cmd *cobra.Command, args []string) error {
 	if err != nil {
 		return err
 	}
-	defer d.announceLevel(cmd.Context(), s) // a deploy that fails, or that the client runs, may raise it too
 	return d.deploy(cmd, o, p)
+}
+
+// handToDocker runs Docker's own command, which reads only a Swarm stack file and has none of Skep's options.
+func (d *deployer) handToDocker(cmd *cobra.Command, args []string) error {
+	for _, name := range []string{"allow-empty", "atomic", "build", "env-file", "profile", "stop-jobs"} {
+		if cmd.Flags().Changed(name) {
+			return fmt.Errorf("--%s cannot be used, because %w", name, errNotSkep)
+		}
+	}
+	warn(d.docker, errNotSkep.Error()+", so the stack is deployed as 'docker stack deploy' does it")
+	return d.dockerRun(cmd, args)
 }
 
 func resolveMode(cmd *cobra.Command) string {
@@ -112,9 +119,6 @@ func (d *deployer) prepare(cmd *cobra.Command, s target, o compose.Options, proj
 	p.Warnings = append(p.Warnings, buildAdvice...)
 	d.warn(p.Alerts...)
 	d.warn(slices.Concat(p.folders.Withheld, p.folders.Remedies)...)
-	if !s.acceptsWholeRelease() { // a newer server returns the warnings itself, without those of the last deploy
-		d.warn(slices.Concat(p.Warnings, checked.Warnings)...)
-	}
 	return p, nil
 }
 
@@ -161,10 +165,6 @@ func (d *deployer) deploy(cmd *cobra.Command, o compose.Options, p *prepared) er
 		d.warn(p.Warnings...) // one of them may be the cause
 		return fmt.Errorf("no service is changed: %w", p.folders.Explain(err))
 	}
-	d.announceLevel(ctx, p.server)
-	if len(reply.Withheld) == 0 { // an older server does not repeat them
-		reply.Withheld = req.Withheld
-	}
 	f := &follower{
 		docker: d.docker, stack: p.Name, warn: d.warn, quiet: isSet(cmd, "quiet"),
 		detach:   isSet(cmd, "detach") && (!d.atomic || cmd.Flags().Changed("detach")),
@@ -174,12 +174,7 @@ func (d *deployer) deploy(cmd *cobra.Command, o compose.Options, p *prepared) er
 		allSent:  func() error { return p.folders.Finish(ctx, d.docker) },
 	}
 	followErr := f.follow(ctx, reply)
-	if followErr == nil && !f.detach {
-		d.warn(p.folders.Missed(ctx)...)
-	}
-	if reply.Number == 0 && f.isSent {
-		d.finishUnstored(ctx, p, reply, file, fileErr)
-	} else if fileErr != nil && reply.Number != 0 {
+	if fileErr != nil {
 		d.warn("the Compose file is not stored for the dashboard: " + fileErr.Error())
 	}
 	return followErr
@@ -212,18 +207,4 @@ func (d *deployer) addImages(req *api.ReleaseRequest, p *prepared, login bool) e
 		}
 	}
 	return nil
-}
-
-// finishUnstored cleans up old uploads and stores the Compose file after a release that the client has run. For a
-// stored release, the swarm does both itself.
-func (d *deployer) finishUnstored(ctx context.Context, p *prepared, reply api.ReleaseReply, file api.StackFile, fileErr error) {
-	if err := p.folders.Tidy(ctx); err != nil {
-		d.warn("cannot delete the files uploaded by earlier deploys: " + err.Error())
-	}
-	if reply.NotStored != "" {
-		fmt.Fprintln(d.docker.Err(), "The swarm keeps no history of this stack:", apiclient.Printable(reply.NotStored))
-	}
-	if err := storeFile(ctx, d.docker, p.Name, file, fileErr); err != nil {
-		fmt.Fprintln(d.docker.Err(), "The stack is deployed, but its Compose file is not stored for the dashboard:", apiclient.Printable(err.Error()))
-	}
 }

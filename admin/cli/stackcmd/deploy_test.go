@@ -42,7 +42,7 @@ func TestConvert_GivesWhatWasChecked(t *testing.T) {
 	}
 	p := &prepared{Project: compose.Project{Name: "s", Config: config}}
 	p.folders = &folders.Plan{}
-	if _, err := p.check(t.Context(), false); err != nil {
+	if _, err := p.convert(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	if err := os.Remove("key"); err != nil {

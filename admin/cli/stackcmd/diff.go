@@ -1,7 +1,6 @@
 package stackcmd
 
 import (
-	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -34,9 +33,6 @@ func diffCommand(docker command.Cli) *cobra.Command {
 			req.Prune = prune
 			var plan api.StackPlan
 			err = apiclient.Post(cmd.Context(), docker.Client(), route(args[0], "plan"), req, &plan)
-			if errors.Is(err, apiclient.ErrNoRoute) {
-				return errors.New("the server cannot compare stacks: it is not a Skep node, or runs an older version")
-			}
 			if err != nil {
 				return err
 			}
@@ -72,9 +68,6 @@ func (in *input) request(cmd *cobra.Command, docker command.Cli, name string) (r
 	}
 	printLines(docker.Out(), p.folders.Lines)
 	p.Warnings = slices.Concat(p.Warnings, p.folders.Withheld, p.folders.Remedies)
-	if warning := p.mayRaiseLevel(); warning != "" {
-		p.Warnings = append(p.Warnings, warning)
-	}
 	in.hasBuilds = len(p.Builds) > 0
 	for _, b := range p.Builds {
 		p.Warnings = append(p.Warnings, b.Place+": nothing is built for the comparison, which uses the existing image "+b.Image)

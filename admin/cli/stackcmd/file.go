@@ -1,8 +1,6 @@
 package stackcmd
 
 import (
-	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"os"
@@ -10,10 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/docker/cli/cli/command"
-
 	"skep/admin/api"
-	"skep/admin/cli/apiclient"
 	"skep/admin/compose"
 	"skep/store/object"
 	"skep/store/plaintext"
@@ -86,27 +81,4 @@ func unfitToKeep(files []compose.Source) error {
 		}
 	}
 	return nil
-}
-
-// storeFile sends the file separately, for a deploy that the swarm has not stored as a release. fileErr is the error of
-// [fileOf]. The result says why the file was not stored. It is nil for Docker and for older nodes, which are not
-// expected to store files.
-func storeFile(ctx context.Context, docker command.Cli, name string, file api.StackFile, fileErr error) error {
-	var reply api.StackFile
-	var err error
-	if fileErr != nil {
-		// The file must not be sent. The request finds out whether the server keeps files at all.
-		err = apiclient.Get(ctx, docker.Client(), route(name, "file"), &reply)
-	} else {
-		err = apiclient.Post(ctx, docker.Client(), route(name, "file"), file, &reply)
-	}
-	switch {
-	case errors.Is(err, apiclient.ErrNoRoute):
-		return nil
-	case err != nil:
-		return err
-	case reply.NotKept != "":
-		return errors.New(reply.NotKept)
-	}
-	return fileErr
 }

@@ -22,8 +22,7 @@ import (
 )
 
 // A deployment or rollback is a release: a list of steps, one for each service, which are "sent" to the swarm in
-// order. Normally the swarm's leader sends them, and the command only polls the stack's history and prints what
-// changes. If the server has not stored the release, the command sends the steps itself. The output is the same.
+// order. The swarm's leader sends them, and the command only polls the stack's history and prints what changes.
 
 const (
 	// maxOutage is how long the server may be unreachable, or without a leader, while the client waits for a release.
@@ -71,7 +70,7 @@ func (f *follower) follow(ctx context.Context, reply api.ReleaseReply) error {
 	printLines(f.docker.Out(), reply.Notes)
 	f.printUploads()
 	if reply.Run != nil {
-		return f.runLocally(ctx, reply.Run)
+		return f.checkUnchanged(ctx, reply.Run)
 	}
 	r, history, err := f.await(ctx, reply.Number)
 	switch {
@@ -137,17 +136,14 @@ func withheldClause(r api.Release) string {
 	return ", but " + apiclient.Printable(strings.TrimSuffix(strings.Join(r.Withheld, "; "), "."))
 }
 
-// runLocally runs a release that the server has left to the client.
-func (f *follower) runLocally(ctx context.Context, r *object.Release) error {
-	r.AtOnce = r.AtOnce || f.detach // a client that detaches cannot send steps later
-	remote := newRemoteStack(f.docker.Client(), f.stack)
+// checkUnchanged reports on a release that repeats one that has succeeded. It has no step to send, so the leader does
+// not look at it. The user still learns of the services that have begun to fail since.
+func (f *follower) checkUnchanged(ctx context.Context, r *object.Release) error {
 	runner := release.Runner{
-		Look: remote.look, Detach: f.detach,
+		Look: newRemoteStack(f.docker.Client(), f.stack).look, Detach: f.detach,
 		Save: func(_ context.Context, r *object.Release) error { return f.show(release.View(r)) },
-		Send: func(ctx context.Context, step *object.ReleaseStep, now release.State) error {
-			warnings, err := remote.send(ctx, step, now)
-			f.warn(warnings...)
-			return err
+		Send: func(context.Context, *object.ReleaseStep, release.State) error {
+			return errors.New("the server has not stored the release")
 		},
 	}
 	if err := runner.Run(ctx, r); err != nil {
@@ -159,12 +155,7 @@ func (f *follower) runLocally(ctx context.Context, r *object.Release) error {
 			return err
 		}
 	}
-	switch {
-	case !slices.ContainsFunc(result.Services, func(s api.ReleaseService) bool { return s.Action != object.StepKeep }):
-		fmt.Fprintf(f.docker.Out(), "No service changes%s.\n", withheldClause(result))
-	case r.Outcome == object.Succeeded:
-		f.printLastLine("Stack "+f.stack+" is deployed", result)
-	}
+	fmt.Fprintf(f.docker.Out(), "No service changes%s.\n", withheldClause(result))
 	return nil
 }
 

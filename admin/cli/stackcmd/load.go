@@ -110,16 +110,20 @@ func defaultFiles(variables map[string]string) (paths []string) {
 	return paths
 }
 
-// read loads and validates the Compose files of a command, and queries the server's capabilities. first is the project
+// read loads and validates the Compose files of a command, and checks that the server is Skep. first is the project
 // as it is without inspecting any image. If this deploy decides whether the stack is a Compose project or a Swarm stack
 // file, read prints that.
 func (in *input) read(cmd *cobra.Command, docker command.Cli, name string) (o compose.Options, first compose.Project, s target, err error) {
+	s, askErr := askServer(cmd.Context(), docker)
+	if errors.Is(askErr, errNotSkep) { // before the standard input is read, which Docker's command may need
+		return o, first, s, askErr
+	}
 	if o, err = in.options(cmd, docker.In(), name); err != nil {
 		return o, first, s, err
 	}
-	if s, err = askServer(cmd.Context(), docker); err != nil {
+	if askErr != nil {
 		_, loadErr := compose.Load(o) // an error in the files comes first: the user can fix it without a server
-		return o, first, s, cmp.Or(loadErr, err)
+		return o, first, s, cmp.Or(loadErr, askErr)
 	}
 	s.allowEmpty = in.allowEmpty
 	if first, _, err = s.load(cmd.Context(), o, skipImages); err == nil && first.KindNote != "" {

@@ -2,6 +2,7 @@ package stackcmd
 
 import (
 	"encoding/json"
+	"errors"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -16,12 +17,14 @@ import (
 	"github.com/docker/cli/cli/command/commands"
 	"github.com/docker/cli/cli/flags"
 	"github.com/google/go-cmp/cmp"
+	"github.com/moby/moby/client"
 	"github.com/spf13/cobra"
 
 	"skep/admin/api"
+	"skep/admin/cli/folders"
 	"skep/admin/compose"
+	"skep/admin/release"
 	"skep/store/needs"
-	"skep/store/object"
 )
 
 const everything = `
@@ -74,8 +77,8 @@ func write(t *testing.T, files map[string]string) (dir string) {
 	return dir
 }
 
-// server records what a deployment creates. It is a node that obeys the labels, or else Docker.
-func server(t *testing.T, obeys bool) (created func() string) {
+// server records what a deployment creates. It is Docker, or else a node with an empty swarm.
+func server(t *testing.T, isSkep bool) (created func() string) {
 	t.Helper()
 	var mu sync.Mutex
 	var bodies []string
@@ -99,8 +102,7 @@ func server(t *testing.T, obeys bool) (created func() string) {
 		case last == "services", last == "networks":
 		case last == "elsewhere":
 			reply = map[string]any{"Scope": "swarm"}
-		case last == "format" && obeys:
-			reply = object.FormatStatus{Level: 3, Highest: 3}
+		case isSkep && slices.Contains([]string{"format", "decisions", "nodes", "tasks", "volumes"}, last):
 		default:
 			w.WriteHeader(http.StatusNotFound)
 			reply = map[string]any{"message": "page not found"}
@@ -136,13 +138,50 @@ func run(t *testing.T, extended bool, args ...string) (stdout, stderr string, er
 	return out.String(), errs.String(), err
 }
 
+// deployed returns what Docker's command creates of some files, or else what Skep's would ask a node for.
 func deployed(t *testing.T, extended bool, args ...string) string {
 	t.Helper()
-	created := server(t, true)
-	if _, _, err := run(t, extended, append([]string{"deploy", "--resolve-image=never", "s"}, args...)...); err != nil {
+	created := server(t, false)
+	if extended {
+		sendConverted(t, args)
+	} else if _, _, err := run(t, false, append([]string{"deploy", "--resolve-image=never", "s"}, args...)...); err != nil {
 		t.Fatal(args, err)
 	}
 	return created()
+}
+
+// sendConverted creates the objects of a release one by one, as Docker's command does.
+func sendConverted(t *testing.T, args []string) {
+	t.Helper()
+	check := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(args, err)
+		}
+	}
+	cmd := &cobra.Command{}
+	cmd.Flags().StringSliceP(filesFlag, "c", nil, "")
+	check(cmd.ParseFlags(args))
+	o, err := new(input).options(cmd, nil, "s")
+	check(err)
+	project, err := compose.Load(o)
+	check(err)
+	converted, err := (&prepared{Project: project, folders: &folders.Plan{}}).convert(t.Context())
+	check(err)
+	c, err := client.New(client.FromEnv)
+	check(err)
+	defer c.Close()
+	check(release.Upload(t.Context(), c, "s", converted.objects, nil, func(string, string) {}))
+	for _, spec := range converted.objects.Services {
+		for _, ref := range spec.TaskTemplate.ContainerSpec.Secrets {
+			ref.SecretID = ref.SecretName
+		}
+		for _, ref := range spec.TaskTemplate.ContainerSpec.Configs {
+			ref.ConfigID = ref.ConfigName
+		}
+		_, err = c.ServiceCreate(t.Context(), client.ServiceCreateOptions{Spec: spec})
+		check(err)
+	}
 }
 
 func TestDeploy_SendsWhatDockerSends(t *testing.T) {
@@ -201,21 +240,16 @@ func TestDeploy_KeepsEmptyVariablesEmpty(t *testing.T) {
 	}
 }
 
-func TestDeploy_NamesWhatDockerWouldLose(t *testing.T) {
-	t.Chdir(write(t, map[string]string{"compose.yaml": "services:\n  web:\n    image: web\n    privileged: true\n    ports: ['127.0.0.1:80:80']"}))
+func TestDeploy_HandsADockerServerToDockersCommand(t *testing.T) {
+	t.Chdir(write(t, map[string]string{"c.yml": "services: {web: {image: web}}"}))
+	want := deployed(t, false, "-c", "c.yml")
 	created := server(t, false)
-	_, _, refusal := run(t, true, "deploy", "s")
-	if refusal == nil || created() != "" {
-		t.Fatalf("deployed %s", created())
+	if _, _, err := run(t, true, "deploy", "--atomic", "-c", "c.yml", "s"); !errors.Is(err, errNotSkep) || created() != "" {
+		t.Fatalf("with an option of Skep's: deployed %s, %v", created(), err)
 	}
-	_, warnings, err := run(t, true, "deploy", "--resolve-image=never", "-c", "compose.yaml", "s")
-	if err != nil || strings.Contains(created(), "skep.") {
-		t.Errorf("deployed %s, %v", created(), err)
-	}
-	for _, want := range []string{"compose.yaml:4: services.web.privileged", "compose.yaml:5: services.web.ports"} {
-		if !strings.Contains(refusal.Error(), want) || !strings.Contains(warnings, want) {
-			t.Errorf("no %s in %q or %q", want, refusal, warnings)
-		}
+	_, warnings, err := run(t, true, "deploy", "--resolve-image=never", "-c", "c.yml", "s")
+	if err != nil || created() != want || !strings.Contains(warnings, "not a Skep node") {
+		t.Errorf("deployed %s: %q, %v", created(), warnings, err)
 	}
 }
 

@@ -18,7 +18,6 @@ import (
 	"skep/admin/compose"
 	"skep/admin/mounts"
 	"skep/admin/release"
-	"skep/store/object"
 )
 
 // A deploy should fail before it changes the swarm, if it fails at all. It therefore begins with three
@@ -33,8 +32,6 @@ type prepared struct {
 	// folders says which local files and folders become secrets or volumes, since the nodes cannot
 	// read the user's disk.
 	folders *folders.Plan
-	// isNew is set if the server is known to have no service of the stack.
-	isNew bool
 	// checkedSteps is the plan that [prepared.check] returned. The upload skips the secrets and configs
 	// that this plan leaves unchanged.
 	checkedSteps []api.StackStep
@@ -62,33 +59,20 @@ const (
 	inspectImagesWithLogin
 )
 
-// load reads the Compose files, using only the features that the server supports. It also returns the
-// stack's current services and decisions. These are nil for Docker and for a node below [api.ComposeLevel].
+// load reads the Compose files. It also returns the stack's current services and decisions.
 func (s target) load(ctx context.Context, o compose.Options, lookup imageLookup) (project compose.Project, known *api.StackSwarm, err error) {
-	o.NoLabels = s.ignoresLabels()
-	o.NoDevices = s.levels.Highest < object.BaseFormat
-	o.Earlier = !s.runsAsCompose()
-	if o.Swarm, err = s.swarmOf(ctx, o.Stack); err != nil {
+	if known, err = s.swarmOf(ctx, o.Stack); err != nil {
 		return project, nil, err
 	}
-	if s.runsAsCompose() {
-		known = o.Swarm
-		if lookup != skipImages {
-			withLogin := lookup == inspectImagesWithLogin
-			o.Swarm.ImageVolumes = func(image string) ([]string, error) { return s.imageVolumes(ctx, image, withLogin) }
-		}
+	if lookup != skipImages {
+		withLogin := lookup == inspectImagesWithLogin
+		known.ImageVolumes = func(image string) ([]string, error) { return s.imageVolumes(ctx, image, withLogin) }
 	}
-	project, err = compose.Load(o)
-	if err != nil {
-		return project, known, err
-	}
-	if len(project.KeepImages) > 0 && s.levels.Highest == api.ReleaseLevel { // which plans releases itself, without that list
-		project.Alerts = append(project.Alerts, "pull_policy has no effect until Skep is updated on the managers; to keep all current images, use --resolve-image=changed")
-	}
-	if project.Specification && s.runsAsCompose() {
+	o.Swarm = known
+	if project, err = compose.Load(o); err == nil && project.Specification {
 		keepExecutable(&project, known.Services)
 	}
-	return project, known, nil
+	return project, known, err
 }
 
 // prepare loads the project, and rewrites its mounts of local paths so that they work on nodes that do
@@ -102,7 +86,6 @@ func (s target) prepare(ctx context.Context, o compose.Options, lookup imageLook
 		Project:  project,
 		server:   s,
 		checkout: checkoutOf(o),
-		isNew:    known != nil && len(known.Services) == 0,
 	}
 	local := folders.Project{
 		Project:    &p.Project, // folders.Prepare changes it in place
@@ -113,9 +96,6 @@ func (s target) prepare(ctx context.Context, o compose.Options, lookup imageLook
 	p.folders, err = folders.Prepare(ctx, s.docker.Client(), local)
 	if err != nil {
 		return nil, err
-	}
-	if known == nil {
-		return p, nil
 	}
 	p.Warnings = append(p.Warnings, p.hostAccessWarnings(known.Services)...)
 	if o.Activate != "" { // a command that runs once changes no service
@@ -151,7 +131,7 @@ func (p *prepared) request() (api.StackRequest, error) {
 
 	req := api.StackRequest{
 		Files:      map[string][]byte{},
-		Translated: p.server.runsAsCompose(),
+		Translated: true,
 		Unset:      p.Unset,
 		KeepImages: p.KeepImages,
 		Inactive:   p.Inactive,
@@ -202,15 +182,12 @@ func (p *prepared) convert(ctx context.Context) (*conversion, error) {
 
 // check asks the server for a dry run, so that a deploy is not refused halfway through. It returns the
 // server's plan, or the error that one of the steps would cause. The plan is empty if the server cannot
-// do a dry run.
+// read the request.
 func (p *prepared) check(ctx context.Context, prune bool) (api.StackPlan, error) {
 	var plan api.StackPlan
 	converted, err := p.convert(ctx)
 	if err != nil {
 		return plan, fmt.Errorf("nothing is deployed: %w", err)
-	}
-	if !p.server.runsAsCompose() {
-		return plan, nil
 	}
 	req := converted.request
 	req.Prune = prune

@@ -14,11 +14,7 @@ import (
 	"skep/store/object"
 )
 
-// A release, the ordered change of a stack's services, is normally run by the swarm's leader. With Docker,
-// or a swarm that does not store the release, the client runs the same [release.Runner] itself. This file gives the
-// runner its two operations, through the Engine API: reading the stack, and sending one step.
-
-// remoteStack reads and changes a stack through the API.
+// remoteStack reads a stack through the API, in the form in which [release.Runner] judges its services.
 type remoteStack struct {
 	client client.APIClient
 	name   string
@@ -53,7 +49,7 @@ func (s *remoteStack) look(ctx context.Context) (now release.State, _ error) {
 	// A global service has no task on a node that lacks the path of a bind mount.
 	if slices.ContainsFunc(now.Services, func(service swarm.Service) bool { return object.IsGlobal(service.Spec.Mode) }) {
 		var decided object.Decisions
-		_ = apiclient.Get(ctx, s.client, route(s.name, "decisions"), &decided) // not every server stores them
+		_ = apiclient.Get(ctx, s.client, route(s.name, "decisions"), &decided) // without them, such a node only seems to lack its task
 		now.Mounts = decided.Mounts
 	}
 	for i := range now.Services {
@@ -78,20 +74,4 @@ func (s *remoteStack) nameNetworks(ctx context.Context, spec swarm.ServiceSpec) 
 		s.networks[n.Target] = found.Network.Name
 	}
 	return release.NameNetworks(spec, func(id string) string { return s.networks[id] }), nil
-}
-
-// send makes the request of a step, and returns the server's warnings.
-func (s *remoteStack) send(ctx context.Context, step *object.ReleaseStep, now release.State) ([]string, error) {
-	warnings, err := release.Send(ctx, s.client, step, now)
-	if err != nil || step.Spec == nil {
-		return warnings, err
-	}
-	// The server has not made the plan, and may store the spec in another form, or keep another image. The runner
-	// would take the difference for a change by somebody else, so the step gets the spec as it was stored.
-	if stored, err := s.client.ServiceInspect(ctx, step.Name, client.ServiceInspectOptions{}); err == nil {
-		if spec, err := s.nameNetworks(ctx, stored.Service.Spec); err == nil {
-			step.Spec = &spec
-		}
-	}
-	return warnings, nil
 }

@@ -45,10 +45,8 @@ func (i *inactiveService) complete(cmd *cobra.Command, docker command.Cli, stack
 		return errors.Join(notFound, err)
 	}
 	switch project, known, err := s.load(ctx, o, skipImages); {
-	case err != nil, !slices.Contains(project.Inactive, name), known == nil, len(known.Services) == 0:
+	case err != nil, !slices.Contains(project.Inactive, name), len(known.Services) == 0:
 		return errors.Join(notFound, err)
-	case s.levels.Highest < api.DecisionsLevel:
-		return fmt.Errorf("%w. To run a service of an inactive profile, update Skep on the managers", notFound)
 	case project.Decided().ReadAs != known.Decided.ReadAs:
 		return fmt.Errorf("stack %s was deployed from a Swarm stack file: specify that file with -c, and omit --env-file", stack)
 	}

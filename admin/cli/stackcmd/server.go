@@ -4,10 +4,8 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"net/http"
 	"net/url"
-	"slices"
 
 	"github.com/docker/cli/cli/command"
 	"github.com/moby/moby/api/types/registry"
@@ -16,61 +14,25 @@ import (
 
 	"skep/admin/api"
 	"skep/admin/cli/apiclient"
-	"skep/store/object"
 )
 
-// The stack commands work with Docker and with every version of Skep, so they first find out what the server
-// supports. Skep expresses that in format levels: Highest is the level that the server's version supports, Level is
-// the one that the swarm uses now, and each node reports its own highest. The swarm raises its level when a feature
-// needs that and the nodes support it.
+// errNotSkep is the error for a server such as Docker's.
+var errNotSkep = errors.New("the server is not a Skep node")
 
-// labelsLevel is the format level from which nodes support Skep's labels for Compose keys that a stack file cannot
-// express. Package compose sets those labels.
-const labelsLevel = 3
-
-// target is the server that a command talks to.
+// target is the Skep server that a command talks to.
 type target struct {
 	docker command.Cli
-	// levels are zero if it is not Skep.
-	levels object.FormatStatus
 	// allowEmpty is --allow-empty: services may be deployed although they would no longer find their present data.
 	allowEmpty bool
 }
 
-// askServer asks the server for its format levels. Docker does not have the route, which is not an error.
+// askServer returns the server if it is a manager of Skep. The error is [errNotSkep] if it lacks Skep's routes.
 func askServer(ctx context.Context, docker command.Cli) (target, error) {
-	s := target{docker: docker}
-	if err := apiclient.Get(ctx, docker.Client(), "/skep/format", &s.levels); !errors.Is(err, apiclient.ErrNoRoute) {
-		return s, err
+	err := apiclient.Call(ctx, docker.Client(), http.MethodGet, "/skep/format", nil)
+	if errors.Is(err, apiclient.ErrNoRoute) {
+		err = errNotSkep
 	}
-	return s, nil
-}
-
-func (s target) hasNodeBelow(level object.Format) bool {
-	return slices.ContainsFunc(s.levels.Nodes, func(n object.NodeFormat) bool { return n.Level < level })
-}
-
-// ignoresLabels reports whether the swarm would ignore those labels: the server is too old, or the swarm is below
-// labelsLevel and cannot rise because of an older node.
-func (s target) ignoresLabels() bool {
-	heldBack := s.levels.Level < labelsLevel && s.hasNodeBelow(labelsLevel)
-	return s.levels.Highest < labelsLevel || heldBack
-}
-
-// runsAsCompose reports whether the server can give services the behaviour that they have under Compose.
-func (s target) runsAsCompose() bool { return s.levels.Highest >= api.ComposeLevel }
-
-// acceptsWholeRelease reports whether the server accepts a release's networks, secrets and configs in the same request
-// as its services.
-func (s target) acceptsWholeRelease() bool { return s.levels.Highest >= api.DecisionsLevel }
-
-// checkAtomic refuses --atomic for a swarm that cannot store the release to go back to.
-func (s target) checkAtomic(atomic bool) error {
-	isBehind := func(n object.NodeFormat) bool { return n.Role == swarm.NodeRoleManager && n.Level < api.ReleaseLevel }
-	if atomic && (s.levels.Highest < api.ReleaseLevel || slices.ContainsFunc(s.levels.Nodes, isBehind)) {
-		return fmt.Errorf("--atomic needs managers that store releases (format level %d): update Skep on them, or omit the option", api.ReleaseLevel)
-	}
-	return nil
+	return target{docker: docker}, err
 }
 
 func ofStack(name string) client.Filters {
@@ -81,10 +43,10 @@ func ofStack(name string) client.Filters {
 // services, and a function that looks volumes up.
 func (s target) swarmOf(ctx context.Context, name string) (*api.StackSwarm, error) {
 	list, err := s.docker.Client().ServiceList(ctx, client.ServiceListOptions{Filters: ofStack(name)})
-	known := &api.StackSwarm{Services: map[string]swarm.ServiceSpec{}, UpToDate: !s.hasNodeBelow(api.ComposeLevel)}
+	known := &api.StackSwarm{Services: map[string]swarm.ServiceSpec{}}
 	known.LastFile = func() string {
 		var file api.StackFile
-		_ = apiclient.Get(ctx, s.docker.Client(), route(name, "file"), &file) // not every server keeps one
+		_ = apiclient.Get(ctx, s.docker.Client(), route(name, "file"), &file) // not every stack has one
 		return file.Compose
 	}
 	known.HasVolume = func(name string) (ofSwarm, local bool) {
@@ -97,8 +59,7 @@ func (s target) swarmOf(ctx context.Context, name string) (*api.StackSwarm, erro
 	for _, service := range list.Items {
 		known.Services[service.Spec.Name] = service.Spec
 	}
-	if err != nil || s.levels.Highest < api.DecisionsLevel {
-		known.Decided = api.DecisionsOf(known.Services)
+	if err != nil {
 		return known, err
 	}
 	return known, apiclient.Get(ctx, s.docker.Client(), route(name, "decisions"), &known.Decided)

@@ -44,7 +44,7 @@ func (a *API) declaredVolumes(ctx context.Context, image string, auth *registry.
 
 // swarmFor returns the facts about the swarm that the translation of the Compose file of the stack name depends on.
 func (a *API) swarmFor(ctx context.Context, s *store.Snapshot, name string, logins api.RegistryLogins) *api.StackSwarm {
-	known := &api.StackSwarm{Services: swarmstate.StackSpecs(s, name), Decided: swarmstate.Decisions(s, name), UpToDate: true}
+	known := &api.StackSwarm{Services: swarmstate.StackSpecs(s, name), Decided: swarmstate.Decisions(s, name)}
 	known.ImageVolumes = func(image string) ([]string, error) { return a.declaredVolumes(ctx, image, logins.For(image)) }
 	known.LastFile = func() string { return s.StackFile(name) }
 	known.HasVolume = func(name string) (ofSwarm, local bool) {

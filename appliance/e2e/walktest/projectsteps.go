@@ -61,7 +61,7 @@ func projectTable() []projectStep {
 		// A walk that has this step starts with only its first machine.
 		{name: "join", applies: always, do: joinOthers},
 
-		// The steps of docs/upgrade.md. Between them, the client carries out the deploys.
+		// The steps of docs/upgrade.md.
 		{name: "upgrade", applies: hasOutdated, do: upgradeAll},
 		{name: "raise", weight: 2, applies: mayRaise, do: raiseLevel},
 

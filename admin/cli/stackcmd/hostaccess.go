@@ -1,0 +1,29 @@
+package stackcmd
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/moby/moby/api/types/swarm"
+
+	"skep/admin/rights"
+	"skep/store/labelspec"
+)
+
+// hostAccessWarnings returns a warning for each label that gives a deployed service access to the host that it did not
+// have before. The file need not have changed: an older version of Skep may have deployed it without those labels.
+func (p *prepared) hostAccessWarnings(running map[string]swarm.ServiceSpec) (list []string) {
+	for _, s := range p.Config.Services {
+		deployed := running[p.Name+"_"+s.Name].TaskTemplate.ContainerSpec
+		options := labelspec.Options(s.Labels)
+		for _, label := range slices.Sorted(maps.Keys(options)) {
+			access := rights.Labels(map[string]string{label: options[label]})
+			isNew := deployed != nil && deployed.Labels[label] != options[label]
+			if access != "" && isNew {
+				list = append(list, fmt.Sprintf("service %s gets access to the host that it did not have before: %s (%s)", s.Name, access, label))
+			}
+		}
+	}
+	return list
+}
