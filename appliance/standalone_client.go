@@ -4,9 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"maps"
-	"net/netip"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -36,10 +34,6 @@ const (
 	// attachments with those in use.
 	compareInterval = 5 * time.Minute
 )
-
-// refusesNoIPv6 ends the error of a leader of an earlier version that is asked for no
-// IPv6 address. The container then takes one that it does not use.
-const refusesNoIPv6 = "has the address ::"
 
 // attachingManagers sends requests to the managers; membership.Membership implements it. The error is
 // of the kind not found when the node is in no swarm, and unavailable when no manager
@@ -83,10 +77,6 @@ func (c *attachmentClient) Attach(ctx context.Context, r netconf.AttachmentReque
 	c.held[r.ContainerID] = append(c.held[r.ContainerID], q.ID)
 	c.mu.Unlock()
 	reply, err := c.attach(ctx, q)
-	if err != nil && strings.HasSuffix(err.Error(), refusesNoIPv6) {
-		q.Wanted = slices.DeleteFunc(slices.Clone(q.Wanted), netip.Addr.IsUnspecified)
-		reply, err = c.attach(ctx, q)
-	}
 	if err != nil {
 		c.ReleaseOne(r.ContainerID, q.ID) // the answer may have been lost
 		return endpoint.Overlay{}, err

@@ -53,9 +53,6 @@ func (m *managers) AttachStandalone(_ context.Context, r *wire.AttachmentRequest
 	if m.fail != nil {
 		return nil, m.fail
 	}
-	if slices.Contains(r.Wanted, netip.IPv6Unspecified()) { // as earlier versions answer
-		return nil, errkind.Errorf(errdefs.ErrResourceExhausted, "no subnet of network %s has the address ::", r.Network)
-	}
 	m.known[r.ID] = r.Network
 	if m.lost != nil {
 		return nil, m.lost
@@ -222,16 +219,6 @@ func TestClient_Retain(t *testing.T) {
 		cancel()
 		if err := <-done; err != nil {
 			t.Error(err)
-		}
-	})
-}
-
-func TestClient_AttachesWithoutIPv6AtAnEarlierLeader(t *testing.T) {
-	standaloneRun(t, func(t *testing.T, m *managers, c *attachmentClient) { //nolint:thelper // the body of the test
-		r := box('a')
-		r.Wanted = []netip.Addr{netip.IPv6Unspecified()}
-		if o, err := c.Attach(t.Context(), r); err != nil || !slices.Equal(m.list(), []string{o.Task}) {
-			t.Errorf("got %+v, %v; known are %v", o, err, m.list())
 		}
 	})
 }

@@ -177,14 +177,13 @@ func (n *node) controlRoutes() []control.Route {
 	return append(n.diagnosis.reports.Routes(), []control.Route{
 		{For: nodes, Pattern: imagehost.SharePattern, Handler: relay},          // relays an image from another node
 		{For: nodes, Pattern: "POST /lookup", Handler: control.Handle(lookup)}, // which nodes have an image
-		n.images.releases.Route(),               // like NeedsRoute, for version 1.0.0 and older
-		n.images.releases.NeedsRoute(),          // whether the swarm still needs an image
-		n.member.volumeUse().Route(),            // which volumes services use
-		n.member.volumeUse().ElsewhereRoute(),   // which volumes are on other nodes
-		n.images.lastCopiesRoute(),              // which images would be lost with a node
-		status.RouteClock(),                     // this manager's time, to detect clock skew
-		usersRoute(n.member.membership),         // which users a node should admit
-		n.workloads.maintenance.Route(),         // a node's drain before a reboot, and its end
-		n.workloads.maintenance.HandOverRoute(), // which volumes a node must hand over before it shuts down
+		n.images.releases.NeedsRoute(),                                         // whether the swarm still needs an image
+		n.member.volumeUse().Route(),                                           // which volumes services use
+		n.member.volumeUse().ElsewhereRoute(),                                  // which volumes are on other nodes
+		n.images.lastCopiesRoute(),                                             // which images would be lost with a node
+		status.RouteClock(),                                                    // this manager's time, to detect clock skew
+		usersRoute(n.member.membership),                                        // which users a node should admit
+		n.workloads.maintenance.Route(),                                        // a node's drain before a reboot, and its end
+		n.workloads.maintenance.HandOverRoute(),                                // which volumes a node must hand over before it shuts down
 	}...)
 }

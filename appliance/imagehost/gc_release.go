@@ -6,7 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/containerd/errdefs"
 	"github.com/opencontainers/go-digest"
 
 	"skep/appliance/wire"
@@ -32,7 +31,7 @@ type Releases struct {
 }
 
 const (
-	needsPath, releasePath = "/images/needs", "/images/release"
+	needsPath = "/images/needs"
 	// answerTime is how long the leader may take. A disk that fills up waits for that.
 	answerTime = 3 * time.Second
 	// maxAsked keeps a request within one frame.
@@ -42,11 +41,6 @@ const (
 // NeedsRoute returns the route at which the leader answers [Releases.Ask].
 func (r Releases) NeedsRoute() control.Route {
 	return control.Route{For: []control.Class{control.Worker, control.Manager}, Pattern: "POST " + needsPath, Handler: control.Handle(r.answerNeeds)}
-}
-
-// Route returns the route at which the leader answers nodes of version 1.0.0 and before.
-func (r Releases) Route() control.Route {
-	return control.Route{For: []control.Class{control.Worker, control.Manager}, Pattern: "POST " + releasePath, Handler: control.Handle(r.answerRelease)}
 }
 
 func (r Releases) client() ClientConfig {
@@ -61,30 +55,12 @@ func (r Releases) Ask(ctx context.Context, req *NeedsRequest) (verdicts []Verdic
 	for some := range slices.Chunk(req.Images, maxAsked) {
 		reply, err := callLeader[[]Verdict](ctx, r.client(), answerTime, needsPath, &NeedsRequest{Images: some, Removes: req.Removes})
 		switch {
-		case errdefs.IsNotFound(err):
-			return r.askEarlierVersion(ctx, req.Images)
 		case err != nil:
 			return nil, err
 		case len(*reply) != len(some):
 			return nil, fmt.Errorf("the leader's reply covers %d images instead of %d", len(*reply), len(some))
 		}
 		verdicts = append(verdicts, *reply...)
-	}
-	return verdicts, nil
-}
-
-// askEarlierVersion asks a leader that cannot tell old releases from the others. Their images all stay.
-func (r Releases) askEarlierVersion(ctx context.Context, all []GCRequest) ([]Verdict, error) {
-	verdicts := make([]Verdict, len(all))
-	for i, image := range all {
-		image.Pulled = true // then the leader asks nothing else, such as whether another node has a copy
-		reply, err := callLeader[GCReply](ctx, r.client(), answerTime, releasePath, &image)
-		if err != nil {
-			return nil, err
-		}
-		if !reply.Remove {
-			verdicts[i].Need = Needed
-		}
 	}
 	return verdicts, nil
 }
@@ -127,23 +103,4 @@ func (r Releases) answerNeeds(ctx context.Context, from pki.Node, req *NeedsRequ
 		verdicts[i].NotYet = r.Index.young(time.Now())
 	}
 	return &verdicts, nil
-}
-
-// GCReply is a [Verdict] as version 1.0.0 knows it.
-type GCReply struct{ Remove bool }
-
-func (r Releases) answerRelease(ctx context.Context, from pki.Node, req *GCRequest) (*GCReply, error) {
-	ask := &NeedsRequest{Images: []GCRequest{*req}}
-	verdicts, err := r.answerNeeds(ctx, from, ask)
-	// Such a node keeps the images of old releases, so only the copy of another may cease to count.
-	ask.Removes = err == nil && (*verdicts)[0].Need == NotNeeded && !req.Pulled
-	if ask.Removes {
-		verdicts, err = r.answerNeeds(ctx, from, ask)
-	}
-	if err != nil {
-		return nil, err
-	}
-	v := (*verdicts)[0]
-	isReplaceable := req.Pulled || v.Elsewhere
-	return &GCReply{Remove: v.Need == NotNeeded && isReplaceable}, nil
 }

@@ -118,9 +118,6 @@ func (a Forecasts) facts(ctx context.Context, s *store.Snapshot) (f forecast.Fac
 	ctx, cancel := context.WithTimeout(ctx, confirmTime)
 	defer cancel()
 	found, err := a.images(ctx, s)
-	if errdefs.IsNotFound(err) {
-		err = errors.New("it runs an older version of Skep")
-	}
 	if err != nil {
 		unchecked = append(unchecked, "images were not checked, because the leader has not reported which nodes have them: "+err.Error())
 	}

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/appliance/wire"
@@ -53,11 +52,7 @@ func (q UseQuery) InServices(ctx context.Context, volumes []string) ([]string, e
 
 // Elsewhere returns those of the volumes whose data only other nodes have.
 func (q UseQuery) Elsewhere(ctx context.Context, volumes []string) ([]string, error) {
-	names, err := q.ask(ctx, "/volumes-elsewhere", q.answerElsewhere, volumes)
-	if errdefs.IsNotFound(err) { // managers of 1.0.0 lack the route
-		return nil, nil
-	}
-	return names, err
+	return q.ask(ctx, "/volumes-elsewhere", q.answerElsewhere, volumes)
 }
 
 // useAnswer is a manager's side of a question about volumes.

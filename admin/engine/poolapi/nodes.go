@@ -86,11 +86,7 @@ func (p *API) open(ctx context.Context, n *object.Node, q request) (io.ReadClose
 	}
 	r.Header.Set("Content-Type", "application/json")
 	r.Header.Set("X-Registry-Auth", q.auth)
-	body, err := p.cfg.Nodes.SendToPool(r, n)
-	if errdefs.IsNotFound(err) && err.Error() == "page not found" {
-		err = errkind.Errorf(errdefs.ErrUnavailable, "node %s is not available: its version of Skep does not support the pool", nameOf(n))
-	}
-	return body, err
+	return p.cfg.Nodes.SendToPool(r, n)
 }
 
 // call sends a request and decodes the reply, unless reply is nil.

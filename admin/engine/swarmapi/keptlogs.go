@@ -167,11 +167,7 @@ func (a *LogAPI) keptOn(ctx context.Context, n *object.Node, isSelf bool, servic
 	case !a.Nodes.CanConnect():
 		return nil, nil
 	}
-	tasks, err := remote.Get[[]logline.Task](ctx, a.Nodes, n.ID, "/skep/kept-logs/"+service, maxKeptReply)
-	if err != nil && err.Error() == "page not found" { // an earlier version lacks the route, and keeps no such logs
-		return nil, nil
-	}
-	return tasks, err
+	return remote.Get[[]logline.Task](ctx, a.Nodes, n.ID, "/skep/kept-logs/"+service, maxKeptReply)
 }
 
 // keptLogs returns the lines of a service's ended tasks, ordered by time. Only a query with --since reads them. A

@@ -154,7 +154,7 @@ func (ctl *controller) perform(ctx context.Context, s *store.Snapshot, req *bgRe
 	case fetchImage:
 		return "", ctl.Nodes.Fetch(ctx, req.node, req.revision)
 	case findPath:
-		return statPath(ctx, ctl.Nodes, req.node, req.subject)
+		return ctl.Nodes.Stat(ctx, req.node, req.subject)
 	case failOver:
 		return "", ctl.failOver(ctx, s, req.plan)
 	default:

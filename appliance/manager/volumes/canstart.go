@@ -7,7 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/appliance/manager/scheduler"
@@ -159,23 +158,13 @@ func (e *evidence) possibleHomes(v *object.Volume) (nodes []string) {
 	return nodes
 }
 
-// statPath asks a node what it has at a path. Version 1.1.0 does not support the request, and is assumed to have the
-// path.
-func statPath(ctx context.Context, nodes volumerpc.Nodes, node, source string) (volumerpc.PathKind, error) {
-	found, err := nodes.Stat(ctx, node, source)
-	if errdefs.IsNotImplemented(err) {
-		return "", nil
-	}
-	return found, err
-}
-
 // prepareNode makes a node pull the images of a volume's services, and fails if the source of one of their bind mounts
 // is missing there.
 func prepareNode(ctx context.Context, nodes volumerpc.Nodes, s *store.Snapshot, v *object.Volume, node string) error {
 	name := rules.NodeName(s, node)
 	for _, rev := range revisionsOf(s, rules.NewUsage(s), v) {
 		for _, source := range sourcesOn(s, rev, node) {
-			found, err := statPath(ctx, nodes, node, source)
+			found, err := nodes.Stat(ctx, node, source)
 			if err != nil {
 				return fmt.Errorf("look for %s on %s: %w", source, name, err)
 			}
@@ -183,8 +172,7 @@ func prepareNode(ctx context.Context, nodes volumerpc.Nodes, s *store.Snapshot, 
 				return fmt.Errorf("%s is not eligible because %s", name, noPath(rev, source))
 			}
 		}
-		// An older node pulls when the task starts.
-		if err := nodes.Fetch(ctx, node, rev); err != nil && !errdefs.IsNotImplemented(err) {
+		if err := nodes.Fetch(ctx, node, rev); err != nil {
 			return fmt.Errorf("%s cannot get the image of service %s: %w", name, rev.Service.Name, err)
 		}
 	}

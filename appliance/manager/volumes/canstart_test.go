@@ -181,7 +181,6 @@ func TestPrepareNode_AsksForThePathsAgain(t *testing.T) {
 		"it has the path":     {},
 		"the path is gone":    {nodes: pathNodes{found: volumerpc.PathMissing}, fails: true},
 		"it does not respond": {nodes: pathNodes{err: errdefs.ErrUnavailable}, fails: true},
-		"it runs 1.1.0":       {nodes: pathNodes{err: errdefs.ErrNotImplemented}},
 	} {
 		if err := prepareNode(t.Context(), c.nodes, r.snap, r.byID["id"], "b"); (err != nil) != c.fails {
 			t.Errorf("%s: got %v", name, err)

@@ -17,8 +17,6 @@ import (
 // A directory has one of four roles. It is a Home, a home that was Closed to tasks for the last transfer of a move, a
 // Copy, or an Unpacked backup. It is complete (Whole) unless a transfer into it was interrupted. The leader knows the
 // directories from the nodes' inventories, and v.Copies is only what the swarm's record remembers of them.
-//
-// A copy that is about to lose most of its files is set aside by its job instead: see movesync.go.
 
 // cleanupAction returns what to do with the directory d of the volume v, or "" to leave it as it is. v is nil if the
 // swarm has no record of the volume.

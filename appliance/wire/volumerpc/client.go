@@ -42,17 +42,9 @@ func (c *Client) DropMirror(ctx context.Context, node string, ref Ref) error {
 	return err
 }
 
-// Pieces returns all data of volumes that a node has. Of an earlier version it returns the inventory.
+// Pieces returns all data of volumes that a node has.
 func (c *Client) Pieces(ctx context.Context, node string, m Measure) ([]volumes.Piece, error) {
 	r, err := c.do(ctx, node, request{Op: opPieces, Measure: m, Earlier: true})
-	if errdefs.IsNotImplemented(err) {
-		r.Inventory, err = c.List(ctx, node)
-	}
-	for _, h := range r.Inventory.Held {
-		r.Pieces = append(r.Pieces, volumes.Piece{
-			Role: h.Role, ID: h.ID, Name: h.Name, Epoch: h.Epoch, Whole: h.Whole(), Taken: h.Taken, Size: h.Size, Files: h.Files,
-		})
-	}
 	for i := range r.Pieces {
 		r.Pieces[i].Node = node
 	}
