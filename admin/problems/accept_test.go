@@ -97,7 +97,10 @@ func TestAccept_OutlastsARewordingButNotAnotherReason(t *testing.T) {
 		p.What = "there is no gossip here"
 		return p
 	}
-	uncoded := func(p problems.Problem) problems.Problem { return problems.WithoutCodes([]problems.Problem{p})[0] }
+	uncoded := func(p problems.Problem) problems.Problem {
+		p.Code = ""
+		return p
+	}
 	reporting := func(p problems.Problem) problems.Facts {
 		f := well()
 		f.Info.NodeID = "id2"

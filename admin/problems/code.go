@@ -32,15 +32,6 @@ func codeWith(code string, values ...any) string {
 	return hashWords(words)
 }
 
-// WithoutCodes returns problems for a node before 1.1.0, which refuses a message with codes.
-func WithoutCodes(all []Problem) []Problem {
-	all = slices.Clone(all)
-	for i := range all {
-		all[i].Code = ""
-	}
-	return all
-}
-
 // statement returns a hash of a problem's text. Version 1.0.0 stores and compares it in place of a code, so the result
 // must not change.
 func statement(p Problem) string { return hashWords(steadyWords(ownText(p.What, p.Node))) }

@@ -9,13 +9,12 @@ import (
 	"time"
 )
 
-// This file has the value that every check behind "skep status" returns. Older versions of Skep know a problem only
-// by its text, and get only the fields that [Worded] keeps.
+// This file has the value that every check behind "skep status" returns.
 
 // Problem is one problem. Make one with [New].
 //
 // Kind, Subject and Node identify it for as long as it lasts, whatever its sentence says. Nodes
-// send problems to each other, so the fields are a format. Those that [Worded] empties are not sent then.
+// send problems to each other, so the fields are a format.
 type Problem struct {
 	Kind     Kind     `cbor:",omitempty"`
 	Subject  Subject  `cbor:",omitzero"`

@@ -1,34 +1,21 @@
 package problems
 
-// In versions of Skep below format level 4, a problem is only a text, without a kind or a subject. This file keeps
-// a swarm with such nodes working: it converts problems to and from that form, and computes the key by which those
-// versions identify a problem. That key has to be derived from the text, with the regular expressions below.
+// In early versions of Skep, a problem is only a text, without a kind or a subject. "skep status" still shows those of
+// such a server, and notifiers may have stored the key by which those versions identify one. That key has to be
+// derived from the text, with the regular expressions below.
 
 import (
 	"crypto/sha256"
 	"encoding/hex"
 	"regexp"
 	"strings"
-
-	"skep/store/object"
 )
-
-// KindsFormat is the format level of the first version whose problems have kinds.
-const KindsFormat object.Format = 4
 
 // wordsKeyBytes is the length of the hash in a [Problem.WordsKey]. That of a [Problem.Key] is longer.
 const wordsKeyBytes = 8
 
 // IsWordsKey reports whether a key is a [Problem.WordsKey].
 func IsWordsKey(key string) bool { return len(key) == hex.EncodedLen(wordsKeyBytes) }
-
-// Worded returns problems with only the fields that a version without kinds knows. It refuses a message with others.
-func Worded(all []Problem) (worded []Problem) {
-	for _, p := range all {
-		worded = append(worded, Problem{What: p.What, Node: p.Node, Details: p.Details, Hint: p.Hint})
-	}
-	return worded
-}
 
 // Classified returns p, with the kind [Unclassified] if it comes from a version without kinds.
 func (p Problem) Classified() Problem {

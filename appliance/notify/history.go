@@ -15,8 +15,8 @@ import (
 // problem, and decides when it has lasted long enough to be posted, and has been absent long enough to count as over.
 //
 // A notice is the stored record of a posted problem. It has the problem's key, which is made from its kind, subject
-// and node. Earlier versions of Skep have no kinds, and use a hash of the problem's text, the words key. Both must be
-// recognised during an upgrade.
+// and node. A notice that an early version stored has a hash of the problem's text instead, the words key. It is
+// recognised too, so that an upgrade repeats no alert.
 
 const (
 	// lasting is how long a problem must be there before it is posted, and be absent before its end is.
@@ -81,9 +81,6 @@ type history struct {
 	seen       map[string]sighting // by key
 	// unheard has the last time at which a node's report was missing, by the node's name.
 	unheard map[string]time.Time
-	// byWords is set while a manager runs a version without kinds. If that manager became the leader, it would conclude
-	// from a notice without a words key that the problem has ended.
-	byWords bool
 }
 
 // observe adds the problems that exist at now. unheard has the names of the nodes whose reports are missing.

@@ -17,11 +17,8 @@ import (
 	"log/slog"
 	"maps"
 	"net/http"
-	"slices"
 	"sync"
 	"time"
-
-	"github.com/moby/moby/api/types/swarm"
 
 	"skep/admin/problems"
 	"skep/store"
@@ -73,7 +70,6 @@ func (s *Service) watch(ctx context.Context, p store.Proposer) {
 		leads, hasLeader := s.Role()
 		if leads {
 			f := s.Facts(ctx)
-			all.history.byWords = hasManagerWithoutKinds(f)
 			all.history.observe(problems.Everywhere(f), problems.Unheard(f), time.Now())
 			all.tell(ctx, p.Snapshot())
 		} else {
@@ -95,12 +91,6 @@ func leaderless(name string, hasLeader bool) []problems.Problem {
 	return []problems.Problem{problems.New(problems.LeaderUnknown, name).OnNode(name).
 		WithDetails("unless the other managers have a leader, the swarm cannot be changed, failed tasks are not replaced, and no other alerts are sent").
 		WithHint("on " + name + ": skep status")}
-}
-
-func hasManagerWithoutKinds(f problems.Facts) bool {
-	return slices.ContainsFunc(f.Nodes, func(n swarm.Node) bool {
-		return n.ManagerStatus != nil && object.FormatOf(&n.Description) < problems.KindsFormat
-	})
 }
 
 // feed posts one history of problems to all notifiers.

@@ -25,9 +25,6 @@ func (h *history) untold(n *object.Notifier, told map[string]bool) (all []entry)
 		if told[key] || !s.lasted() || !s.last.Equal(h.now) || ownFailure || p.Accepted != nil {
 			continue
 		}
-		if h.byWords {
-			key = p.WordsKey()
-		}
 		if p.Since.IsZero() || s.first.Before(p.Since) { // one that comes and goes began with its first visit
 			p.Since = s.first
 		}

@@ -42,21 +42,16 @@ func posted(h *history, n *object.Notifier, all ...problems.Problem) (got []stri
 
 func TestPlan_TellsProblemsApartByTheirData(t *testing.T) {
 	first, second := problems.New(problems.BackupFailed, "1db", "no room"), problems.New(problems.BackupFailed, "2db", "no room")
-	for _, byWords := range []bool{false, true} {
-		h, n := &history{byWords: byWords}, &object.Notifier{}
-		got := slices.Concat(posted(h, n, first), posted(h, n, first, second), posted(h, n, second))
-		if want := []string{"begun backup-failed 1db", "begun backup-failed 2db", "ended backup-failed 1db"}; !slices.Equal(got, want) {
-			t.Errorf("by words %v: got %q", byWords, got)
-		}
-		if key := n.Told[0].Key; byWords != (key == second.WordsKey()) {
-			t.Errorf("by words %v: the record has the key %s", byWords, key)
-		}
+	h, n := &history{}, &object.Notifier{}
+	got := slices.Concat(posted(h, n, first), posted(h, n, first, second), posted(h, n, second))
+	if want := []string{"begun backup-failed 1db", "begun backup-failed 2db", "ended backup-failed 1db"}; !slices.Equal(got, want) {
+		t.Errorf("got %q", got)
 	}
 }
 
 func TestPlan_AChangeOfVersionPostsNothing(t *testing.T) {
 	withKind := diskFull(1)
-	without := problems.Worded([]problems.Problem{diskFull(2)})[0].Classified()
+	without := problems.Problem{What: diskFull(2).What, Node: diskFull(2).Node}.Classified()
 	for name, tt := range map[string]struct {
 		key           string // in the record
 		before, after problems.Problem

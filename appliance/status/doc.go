@@ -4,9 +4,6 @@
 // it has a new session, and at intervals that the leader sets. The leader keeps them in memory, so reports work on a
 // full disk, cost no write, and need no stored format. Other managers ask the leader when they need them.
 //
-// Older versions of Skep describe a problem only by its text, and refuse a message that also has its kind. So each
-// request has two routes, and a node falls back on the older one if the leader lacks the newer.
-//
 // disks*.go watch the file systems with the node's data. A failed one is reported as a problem, and also in the
 // node's description, so that the leader's control loops can react to it.
 //

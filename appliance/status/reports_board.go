@@ -55,16 +55,6 @@ type ReportList struct {
 	Starts map[string]int64 `cbor:",omitempty"`
 }
 
-// Worded returns the list for a manager whose version has no kinds of problems.
-func (l *ReportList) Worded() *ReportList {
-	worded := &ReportList{More: l.More}
-	for _, r := range l.Nodes {
-		r.Problems = problems.Worded(r.Problems)
-		worded.Nodes = append(worded.Nodes, r)
-	}
-	return worded
-}
-
 // Board keeps the last report of each node. The zero value is empty.
 type Board struct {
 	mu      sync.Mutex
@@ -117,7 +107,7 @@ func (b *Board) List(s *store.Snapshot, now time.Time) *ReportList {
 	list := new(ReportList)
 	for n := range s.Nodes.All() {
 		switch r := judge(n, b.reports[n.ID], missed*interval(s), now); {
-		case len(r.Problems) == 0 && !r.Silent && !r.Unable:
+		case len(r.Problems) == 0 && !r.Silent:
 		case len(list.Nodes) < maxListed:
 			list.Nodes = append(list.Nodes, r)
 		default:

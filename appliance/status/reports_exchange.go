@@ -5,8 +5,6 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/containerd/errdefs"
-
 	"skep/admin/problems"
 	"skep/appliance/membership"
 	"skep/appliance/wire/control"
@@ -20,9 +18,6 @@ import (
 // problems to the leader, which keeps the reports in memory, on a board, and the other managers fetch them from
 // there. All managers must show the same start time for a problem, so the leader also assigns those for the problems
 // of the swarm.
-//
-// Each request has two routes. The one that ends in /kinds carries structured problems. The other carries only their
-// text, for earlier versions of Skep.
 
 const (
 	// reportsTimeout limits how long a manager waits for the leader's list of reports.
@@ -48,9 +43,7 @@ type Exchange struct {
 // Routes returns the leader's routes.
 func (e *Exchange) Routes() []control.Route {
 	return []control.Route{
-		{For: []control.Class{control.Worker, control.Manager}, Pattern: "POST /report", Handler: control.Handle(e.takeReport)},
 		{For: []control.Class{control.Worker, control.Manager}, Pattern: "POST /report/kinds", Handler: control.Handle(e.takeReport)},
-		{For: []control.Class{control.Manager}, Pattern: "POST /reports", Handler: control.Handle(e.listWorded)},
 		{For: []control.Class{control.Manager}, Pattern: "POST /reports/kinds", Handler: control.Handle(e.listReports)},
 	}
 }
@@ -58,14 +51,7 @@ func (e *Exchange) Routes() []control.Route {
 // Send sends this node's report to the leader.
 func (e *Exchange) Send(ctx context.Context, r *Report) (*Receipt, error) {
 	ifLeader := func() (*Receipt, error) { return e.takeReport(ctx, pki.Node{ID: e.Membership.NodeID()}, r) }
-	receipt, err := membership.CallLeader(ctx, e.Membership, "/report/kinds", r, ifLeader)
-	if errdefs.IsInvalidArgument(err) { // a leader of 1.0.0 refuses codes
-		return membership.CallLeader(ctx, e.Membership, "/report/kinds", &Report{Problems: problems.WithoutCodes(r.Problems), Gone: r.Gone}, ifLeader)
-	}
-	if errdefs.IsNotFound(err) { // the leader runs an older version
-		return membership.CallLeader(ctx, e.Membership, "/report", &Report{Problems: problems.Worded(r.Problems), Gone: r.Gone}, ifLeader)
-	}
-	return receipt, err
+	return membership.CallLeader(ctx, e.Membership, "/report/kinds", r, ifLeader)
 }
 
 // takeReport stores a node's report while this node leads.
@@ -97,15 +83,6 @@ func (e *Exchange) listReports(ctx context.Context, _ pki.Node, _ *struct{}) (*R
 	problems.Shared(f)
 	list.Starts = e.Memory.Shared()
 	return list, nil
-}
-
-// listWorded returns the nodes' reports to a manager whose version has no kinds of problems.
-func (e *Exchange) listWorded(context.Context, pki.Node, *struct{}) (*ReportList, error) {
-	s, err := e.leaderState()
-	if err != nil {
-		return nil, err
-	}
-	return e.board.List(s, time.Now()).Worded(), nil
 }
 
 // Watch runs on every manager, so that a problem has its start time before a user asks. The leader assigns the times,
@@ -142,17 +119,11 @@ func (e *Exchange) All(ctx context.Context) problems.Reports {
 		return e.board.List(s, time.Now()), nil
 	}
 	list, err := membership.CallLeader(ctx, e.Membership, "/reports/kinds", &struct{}{}, ifLeader)
-	switch {
-	case errdefs.IsNotFound(err):
-		list, err = membership.CallLeader(ctx, e.Membership, "/reports", &struct{}{}, ifLeader)
-	case err == nil && e.Membership.Leading() != nil: // another manager leads
-		e.Memory.Adopt(list.Starts)
-	}
-	switch {
-	case errdefs.IsNotFound(err):
-		return problems.Reports{Unknown: "the leader runs an older version of Skep"}
-	case err != nil:
+	if err != nil {
 		return problems.Reports{Unknown: err.Error()}
+	}
+	if e.Membership.Leading() != nil { // another manager leads
+		e.Memory.Adopt(list.Starts)
 	}
 	return problems.Reports{Nodes: list.Nodes, More: list.More}
 }

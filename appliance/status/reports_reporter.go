@@ -8,8 +8,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/containerd/errdefs"
-
 	"skep/admin/problems"
 	"skep/store/object"
 	"skep/store/pace"
@@ -107,9 +105,6 @@ func (r *Reporter) look(ctx context.Context) {
 	bounded, cancel := context.WithTimeout(ctx, sendTimeout)
 	defer cancel()
 	receipt, err := r.Send(bounded, &Report{Problems: found, Gone: gone})
-	if errdefs.IsNotFound(err) { // the leader has an earlier version
-		receipt, err = &Receipt{Next: time.Minute}, nil
-	}
 	if err != nil {
 		r.Logger.DebugContext(ctx, "could not report problems", "err", err)
 		r.due = time.Time{}

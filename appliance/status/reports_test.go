@@ -54,32 +54,6 @@ func TestBoard_ShowsProblemsAndSilence(t *testing.T) {
 	}
 }
 
-// A version without kinds refuses a field that it does not know.
-func TestWorded_IsReadByAVersionWithoutKinds(t *testing.T) {
-	type problem struct {
-		What, Node, Hint string
-		Details          []string
-	}
-	var list struct {
-		Nodes []struct {
-			NodeID                   string
-			Problems                 []problem
-			Age                      time.Duration
-			Outdated, Silent, Unable bool
-		}
-		More int
-	}
-	p := problems.New(problems.PullFailed, "app", "noon", "timeout").WithSince(time.Now()).WithHint("docker pull app")
-	full := &status.ReportList{Nodes: []problems.Report{{NodeID: "n", Problems: []problems.Problem{p}}}, Starts: map[string]int64{"k": 1}}
-	b, err := object.Encode(full.Worded())
-	if err == nil {
-		err = object.Decode(b, &list)
-	}
-	if err != nil || list.Nodes[0].Problems[0].What != p.What || list.Nodes[0].Problems[0].Hint != p.Hint {
-		t.Errorf("got %+v, %v", list, err)
-	}
-}
-
 func TestReporter_SendsChangesAndNotesSolitude(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var mu sync.Mutex
