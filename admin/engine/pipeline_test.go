@@ -192,3 +192,34 @@ func TestPipeline_TheStepsOfAReleaseAreAuditedAsItsAuthors(t *testing.T) {
 		t.Errorf("got %q, %v; want %q", got, err, want)
 	}
 }
+
+func TestPipeline_AnAutomaticRollbackEndsNoProtection(t *testing.T) {
+	for name, tt := range map[string]struct{ previous, byHand, failed, want string }{
+		"backups set by hand":  {"", "backup=t2 keep=3", "backup=t2", "backup=t2 keep=3"},
+		"copies set by hand":   {"copies=2", "copies=3", "copies=3", "copies=3"},
+		"failover":             {"", "", "copies=2 failover=auto", "copies=2 failover=auto"},
+		"one for another":      {"backup=t1", "", "copies=2", "backup=t1 copies=2"},
+		"another target":       {"backup=t1", "", "backup=t2 keep=1", "backup=t1"},
+		"a target that's gone": {"backup=gone", "backup=t2", "backup=t2", "backup=t2"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newReleaseSwarm(t)
+			for _, target := range []string{"t1", "t2", "gone"} {
+				w.target(target, "a-long-password", "")
+			}
+			w.put(withMounts("s_db", 1, swarmMount("data", strings.Fields(tt.previous)...)), "")
+			if options := pairsOf(strings.Fields(tt.byHand)); len(options) > 0 {
+				w.set("data", func(v *object.Volume) { v.Options, v.Target = options, options["backup"] })
+			}
+			w.put(withMounts("s_db", 1, swarmMount("data", strings.Fields(tt.failed)...)), "")
+			w.do("DELETE /secrets/gone", "", "")
+			if err := w.failUpdate("db"); err != nil {
+				t.Fatal(err)
+			}
+			w.wantOptions("data", strings.Fields(tt.want)...)
+			if v := w.record("data"); v.Target != v.Options["backup"] {
+				t.Errorf("the target is %q", v.Target)
+			}
+		})
+	}
+}

@@ -5,6 +5,7 @@ import (
 	"maps"
 
 	"skep/store"
+	"skep/store/object"
 )
 
 // A volume's options, such as copies and backup, come from two sources: the mounts in services' specs, and "skep volume
@@ -39,6 +40,29 @@ func merged(record, former, given map[string]string) map[string]string {
 		}
 	}
 	return options
+}
+
+// KeepProtection takes back the parts of an edit of an existing volume that end its backups or its failover, or leave it
+// fewer copies. With keepsTarget it also takes back a change from one backup target to another.
+func (e *Edit) KeepProtection(keepsTarget bool) error {
+	edited := e.New.Options
+	options := maps.Collect(maps.All(edited))
+	for key, value := range e.Old.Options {
+		_, stays := edited[key]
+		wentWithItsBase := lackingBase(edited, key) != ""
+		if !stays && (key == "backup" || key == "failover" || wentWithItsBase) {
+			options[key] = value
+		}
+	}
+	if OptionsOf(e.New).Copies < OptionsOf(e.Old).Copies {
+		options["copies"] = e.Old.Options["copies"]
+	}
+	if keepsTarget && e.Old.Options["backup"] != "" {
+		options["backup"] = e.Old.Options["backup"]
+	}
+	old := object.Copy(e.Old)
+	e.New.Options, e.New.Target, e.New.Backup = old.Options, old.Target, old.Backup
+	return e.SetOptions(options)
 }
 
 // EndedProtection returns a warning for each volume that the edits leave without backups, with fewer copies, or without

@@ -32,6 +32,9 @@ type Draft struct {
 	// Volumes has the records of volumes by their names, as the earlier steps would leave them. For example, the second
 	// writer of a volume makes it shared. Unless it is nil, the check of a service adds those of the service that it admits.
 	Volumes map[string]*object.Volume
+
+	// unattended is set for an automatic rollback.
+	unattended bool
 }
 
 // Editor changes the records of volumes, once it has tried their names on the nodes, and their backup targets.
@@ -82,15 +85,9 @@ func (ed *Editor) checkService(ctx context.Context, c *pipeline.Change) error {
 
 // writeService adds the records of a service's volumes to the transaction that writes it.
 func writeService(ctx context.Context, c *pipeline.Change, tx *store.Tx) error {
-	edits, err := Draft{State: c.State}.declare(ctx, c.Old, c.New)
+	edits, err := Draft{State: c.State, unattended: c.Is(pipeline.AutoRollback)}.declare(ctx, c.Old, c.New)
 	if err != nil {
 		return err
-	}
-	for _, e := range edits {
-		// Nobody has asked for an empty volume, and the nodes were not asked whether they have one of that name.
-		if e.Old == nil && c.Is(pipeline.AutoRollback) {
-			return conflict("volume %s has been removed", e.New.Name)
-		}
 	}
 	write(tx, edits)
 	return nil
@@ -117,6 +114,9 @@ func (d Draft) declare(ctx context.Context, old, svc *object.Service) ([]*volume
 	}
 	others := slices.DeleteFunc(d.services(), func(o *object.Service) bool { return o.Spec.Name == svc.Spec.Name })
 	edits, err := volumes.Declare(d.State, old, svc, others, d.Volumes)
+	if err == nil && d.unattended {
+		err = d.keepData(ctx, edits)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -124,6 +124,21 @@ func (d Draft) declare(ctx context.Context, old, svc *object.Service) ([]*volume
 		others = append(others, old)
 	}
 	return edits, cmp.Or(d.checkNew(edits, others), d.complete(ctx, edits))
+}
+
+// keepData limits the edits of an automatic rollback, whose warnings nobody would read.
+func (d Draft) keepData(ctx context.Context, edits []*volumes.Edit) error {
+	for _, e := range edits {
+		if e.Old == nil { // nobody has asked for an empty volume
+			return conflict("volume %s has been removed", e.New.Name)
+		}
+		// A user may have set these options by hand, before the failed update repeated them in its mount.
+		_, unusable := d.resolve(ctx, e.New.Options["backup"], e.Stack)
+		if err := e.KeepProtection(unusable != nil); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // checkNew refuses new volumes whose names services have used for local ones.
