@@ -344,3 +344,19 @@ func TestRelease_RollsBackToAStackThatRanWithoutReleases(t *testing.T) {
 		t.Error("the rollback has not returned to the stack as it was found")
 	}
 }
+
+func TestRelease_MayBeLargerThanOneSpec(t *testing.T) {
+	w := newReleaseSwarm(t)
+	stack := func(services int) (specs []swarm.ServiceSpec) {
+		for i := range services {
+			spec := idle(fmt.Sprint("n", i), "1")
+			spec.TaskTemplate.ContainerSpec.Env = []string{"A=" + strings.Repeat("x", 100_000)}
+			specs = append(specs, spec)
+		}
+		return specs
+	}
+	w.do("POST /skep/stacks/s/releases", api.ReleaseRequest{Services: stack(16), ResolveImage: api.ResolveNever}, "but the limit is")
+	if reply := w.release(stack(15)...); reply.Number != 1 {
+		t.Errorf("got %+v", reply)
+	}
+}

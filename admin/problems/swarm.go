@@ -179,7 +179,7 @@ func absent(f Facts, n swarm.Node) Problem {
 		return p.WithHint("")
 	case object.NodeReasonOf(n.Status) == object.NodeAway && object.IsTooOld(version):
 		p.Details = []string{fmt.Sprintf("it runs Skep %s, and must be upgraded to %s or later", version, object.OldestVersion)}
-		p.Hint = fmt.Sprintf("on %s: skep version  # upgrade Skep there; its containers keep running", name(n))
+		p.Hint = fmt.Sprintf("on %s: skep version  # upgrade Skep there; until then it starts no task, also after a reboot", name(n))
 	case Unconfirmed(n):
 		p.Details = []string{"the states of its tasks are unknown"}
 	case n.Status.State == swarm.NodeStateDown && object.NodeReasonOf(n.Status) == object.NodeNotRestored:

@@ -20,6 +20,10 @@ func (s target) submit(ctx context.Context, stack string, req api.ReleaseRequest
 		if err = release.Upload(ctx, s.docker.Client(), stack, objects, checked, created); err != nil {
 			return reply, err
 		}
+		if len(req.File.Compose) > api.MaxStackFile { // the server would drop it, too
+			req.File.Compose = ""
+			warn(s.docker, fmt.Sprintf("the Compose file is not stored with the release: it is larger than %d KiB", api.MaxStackFile>>10))
+		}
 		err = apiclient.Post(ctx, s.docker.Client(), route(stack, "releases"), req, &reply)
 	}
 	switch {

@@ -65,7 +65,7 @@ func limitOf(field string) limit {
 		return limit{elements, 3 << 16, text, true}
 	case "Compose", "Files", "Manifest": // packages compose and filetree have their limits
 		return limit{elements, pairs, MaxJSON, true}
-	case "Data":
+	case "Data", "Services": // each spec of a stack is limited when it is validated
 		return limit{elements, pairs, text, true}
 	}
 	return limit{elements, pairs, text, false}
