@@ -55,8 +55,8 @@ func retryStalePlans(f func() (api.ReleaseReply, error)) (reply api.ReleaseReply
 	return reply, err
 }
 
-// record stores a planned release for the leader to run. If the swarm cannot store it, or the leader would have nothing
-// to do, the reply has the release in Run, and the client runs it. decided is nil for a rollback.
+// record stores a planned release for the leader to run. If the leader would have nothing to do, the reply has the
+// release in Run, so that the client can check the unchanged services. decided is nil for a rollback.
 func (a *API) record(ctx context.Context, plan swarmapi.CheckedPlan, decided *object.StackDecisions) (reply api.ReleaseReply, err error) {
 	planned := plan.Release
 	caller := admin.Caller(ctx)
