@@ -6,6 +6,8 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+
+	"github.com/moby/moby/api/types/swarm"
 )
 
 // StackChange is a field that differs. A value is empty if the field is not set.
@@ -86,4 +88,17 @@ func (f fields) addList(path string, v reflect.Value) {
 			f.add(fmt.Sprintf("%s[%d]", path, i), v.Index(i))
 		}
 	}
+}
+
+// NameNetworks returns a spec whose networks have their names in place of their IDs. nameOf returns ""
+// for what is not an ID.
+func NameNetworks(spec swarm.ServiceSpec, nameOf func(id string) string) swarm.ServiceSpec {
+	networks := slices.Clone(spec.TaskTemplate.Networks)
+	for i := range networks {
+		if name := nameOf(networks[i].Target); name != "" {
+			networks[i].Target = name
+		}
+	}
+	spec.TaskTemplate.Networks = networks
+	return spec
 }

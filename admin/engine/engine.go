@@ -21,6 +21,7 @@ import (
 	"skep/admin/engine/httpapi"
 	"skep/admin/engine/imageapi"
 	"skep/admin/engine/networkapi"
+	"skep/admin/engine/proxyapi"
 	"skep/admin/engine/remote"
 	"skep/admin/engine/skepapi"
 	"skep/admin/engine/swarmapi"
@@ -110,7 +111,7 @@ type Config struct {
 	// OS is nil unless the machine runs the OS image.
 	OS skepapi.OS
 	// Proxy is the node's HTTP proxy. Without it there are no routes below /skep/http.
-	Proxy skepapi.Proxy
+	Proxy proxyapi.Proxy
 	// MachineRoutes are the routes about one node that other packages serve.
 	MachineRoutes []api.Route
 	// DockerPaths are what this node mounts in place of Docker's.
@@ -189,6 +190,7 @@ func (a *API) Routes() []admin.Route {
 		p.networks.Routes(),
 		p.cluster.Routes(),
 		swarmadmin.Routes(a.Router, p.cluster.Cluster),
+		p.plans.Routes(),
 		p.stacks.Routes(),
 		p.runs.Routes(),
 		p.own.Routes(),

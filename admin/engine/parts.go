@@ -11,13 +11,20 @@ import (
 	"skep/admin/engine/hostapi"
 	"skep/admin/engine/imageapi"
 	"skep/admin/engine/networkapi"
+	"skep/admin/engine/pipeline"
+	"skep/admin/engine/proxyapi"
 	"skep/admin/engine/remote"
 	"skep/admin/engine/runapi"
 	"skep/admin/engine/skepapi"
 	"skep/admin/engine/stackapi"
+	"skep/admin/engine/stackhistory"
+	"skep/admin/engine/stackplan"
+	"skep/admin/engine/stackstate"
 	"skep/admin/engine/swarmapi"
 	"skep/admin/engine/volumeapi"
+	"skep/admin/problems"
 	"skep/exec/imagetag"
+	"skep/store"
 )
 
 // parts are the types that have routes.
@@ -30,6 +37,7 @@ type parts struct {
 	buildkit   *buildkitapi.API
 	networks   *networkapi.API
 	cluster    *swarmapi.API
+	plans      *stackplan.API
 	stacks     *stackapi.API
 	runs       *runapi.API
 	own        *skepapi.API
@@ -47,13 +55,19 @@ func (a *API) addSkep(c *Config) {
 	a.parts.own = &skepapi.API{Router: a.Router, State: a.State, Nodes: a.Nodes, Backups: c.Backups, Targets: c.Targets, Readdress: c.Readdress, Trust: c.Trust, NeverOlder: c.NeverOlder}
 	a.parts.machines = &skepapi.MachineAPI{Router: a.Router, Nodes: a.Nodes, OS: c.OS, MachineRoutes: c.MachineRoutes, LocalExecOnly: c.LocalExecOnly}
 	if c.Proxy != nil {
-		httpRoutes := &skepapi.HTTPAPI{State: a.State, Nodes: a.Nodes, Proxy: c.Proxy}
+		httpRoutes := &proxyapi.API{State: a.State, Nodes: a.Nodes, Proxy: c.Proxy}
 		a.parts.machines.MachineRoutes = slices.Concat(c.MachineRoutes, httpRoutes.Routes())
 	}
 	a.parts.monitor = &skepapi.MonitorAPI{
 		Router: a.Router, Swarm: c.Swarm, State: a.State, Nodes: a.Nodes, Host: c.Host, Networks: c.Networks,
 		NetworksPrepared: c.NetworksPrepared, Machine: c.Machine, Reports: c.Reports, Memory: c.Memory, Usages: c.Usages, Version: c.Version,
 		Routed: c.Routed, Crowded: c.Crowded, Ports: c.Ports, FacesInternet: c.FacesInternet, Containers: c.Containers,
+		AddedFacts: func(f *problems.Facts, s *store.Snapshot) {
+			f.Volumes = volumeapi.Views(s, f.Now)
+			f.FailedReleases = stackstate.FailedReleases(s)
+			f.IncompleteReleases = stackstate.IncompleteReleases(s)
+			f.HTTP = new(proxyapi.View(s, f.Now))
+		},
 	}
 }
 
@@ -89,14 +103,16 @@ func (a *API) addSwarm(c *Config) {
 		Logs: &swarmapi.LogAPI{Swarm: c.Swarm, State: a.State, TaskLogs: c.TaskLogs, KeptLogs: c.KeptLogs, Containers: c.Containers, Nodes: a.Nodes},
 		Cluster: &swarmapi.ClusterAPI{
 			Router: a.Router, Swarm: c.Swarm, State: a.State, Nodes: a.Nodes, CheckDeparture: c.CheckDeparture,
-			OwnKey: c.OwnKey, HoldStop: c.HoldStop,
+			OwnKey: c.OwnKey, HoldStop: c.HoldStop, CheckNodeRemoval: volumeapi.CheckNodeRemoval,
 		},
-		Nodes: a.Nodes, Volumes: a.parts.swarmVolumes,
+		Added: []pipeline.Step{stackapi.AddedMountsStep(), stackhistory.Step(), stackhistory.SweepStep(a.State), a.parts.swarmVolumes.Step()},
+		Nodes: a.Nodes, VolumeWarnings: volumeapi.Warnings, CheckSecret: volumeapi.CheckSecret, Replaced: stackhistory.Rotate,
 		ResolveImage: c.resolveImage, TaggedAt: c.TaggedAt, DeclaredVolumes: c.DeclaredVolumes,
-		ReadCompose: c.ReadCompose, Volatile: c.Volatile, DockerPaths: c.DockerPaths, FacesInternet: c.FacesInternet,
+		Volatile: c.Volatile, DockerPaths: c.DockerPaths, FacesInternet: c.FacesInternet,
 	}
 	a.parts.runs = &runapi.API{Router: a.Router, State: a.State, Services: a.parts.cluster, Guard: a.parts.guard, Nodes: a.Nodes, Containers: c.Containers}
-	a.parts.stacks = &stackapi.API{Router: a.Router, State: a.State, Services: a.parts.cluster, Self: c.Self, Audit: c.Audit}
+	a.parts.plans = &stackplan.API{Router: a.Router, State: a.State, Services: a.parts.cluster, Volumes: a.parts.swarmVolumes, ReadCompose: c.ReadCompose}
+	a.parts.stacks = &stackapi.API{Router: a.Router, State: a.State, Services: a.parts.cluster, Plans: a.parts.plans, Self: c.Self, Audit: c.Audit}
 }
 
 func (c *Config) resolveImage(ctx context.Context, ref string, auth *registry.AuthConfig) (imagetag.Resolution, error) {

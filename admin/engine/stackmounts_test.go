@@ -9,7 +9,7 @@ import (
 
 	"skep/admin"
 	"skep/admin/api"
-	"skep/admin/engine/swarmstate"
+	"skep/admin/engine/stackstate"
 	"skep/exec/filetree"
 	"skep/store/custody"
 	"skep/store/labelspec"
@@ -39,7 +39,7 @@ func TestRule3_OnlyAnAdminsFoldersOnNodesOutlastTheStack(t *testing.T) {
 	w.role = admin.Operator
 	deploy(on("wrk1id", "/srv/chosen"), object.MountDecision{Source: "./conf", As: object.MountFiles})
 	w.do("DELETE /services/s_db", "", "")
-	if got := swarmstate.Decisions(w.m.store.Snapshot(), "s"); got.ReadAs != "" || len(got.Mounts) != 1 || got.Mounts[0].Data != "/srv/data" {
+	if got := stackstate.Decisions(w.m.store.Snapshot(), "s"); got.ReadAs != "" || len(got.Mounts) != 1 || got.Mounts[0].Data != "/srv/data" {
 		t.Errorf("it remembers %+v", got)
 	}
 }
@@ -47,7 +47,7 @@ func TestRule3_OnlyAnAdminsFoldersOnNodesOutlastTheStack(t *testing.T) {
 func TestRule4_TheDashboardMakesOneVolume(t *testing.T) {
 	w := newReleaseSwarm(t)
 	w.request("deploy", api.StackRequest{Compose: "name: s\nservices: {db: {image: db, volumes: [rows:/d], deploy: {replicas: 0}}}\nvolumes: {rows: }"})
-	if got := swarmstate.Decisions(w.m.store.Snapshot(), "s").Mounts; len(got) != 1 || got[0].Data != w.record("s_rows").Name {
+	if got := stackstate.Decisions(w.m.store.Snapshot(), "s").Mounts; len(got) != 1 || got[0].Data != w.record("s_rows").Name {
 		t.Errorf("it has decided %+v", got)
 	}
 }

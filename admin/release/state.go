@@ -95,19 +95,6 @@ func specIn(r *object.Release, service string) *swarm.ServiceSpec {
 	return nil
 }
 
-// NameNetworks returns a spec whose networks have their names in place of their IDs. nameOf returns ""
-// for what is not an ID.
-func NameNetworks(spec swarm.ServiceSpec, nameOf func(id string) string) swarm.ServiceSpec {
-	networks := slices.Clone(spec.TaskTemplate.Networks)
-	for i := range networks {
-		if name := nameOf(networks[i].Target); name != "" {
-			networks[i].Target = name
-		}
-	}
-	spec.TaskTemplate.Networks = networks
-	return spec
-}
-
 // normalized returns a copy of a spec in the form in which specs are compared: with all defaults filled in, and without
 // the counter of forced updates, which no Compose file has.
 func normalized(spec swarm.ServiceSpec) swarm.ServiceSpec {

@@ -8,7 +8,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 	"github.com/opencontainers/go-digest"
 
-	"skep/admin/engine/swarmstate"
+	"skep/admin/engine/stackstate"
 	"skep/admin/release"
 	"skep/exec/images"
 	"skep/store"
@@ -89,7 +89,7 @@ func neededSpecs(s *store.Snapshot) (specs []*swarm.ServiceSpec) {
 		stacks[r.Stack] = true
 	}
 	for stack := range stacks {
-		now := swarmstate.Stack(s, stack)
+		now := stackstate.Stack(s, stack)
 		for _, r := range []*object.Release{s.LastRelease(stack), release.Previous(now.History, now)} {
 			if r != nil {
 				specs = append(specs, release.Whole(r, now.History).Specs()...)

@@ -82,9 +82,9 @@ func may() map[string][]string {
 // packages are the core: the swarm and its OS.
 func additions() map[string][]string {
 	return map[string][]string{
-		"proxy":     {"admin/cli/httpcmd", "appliance/manager/certificates", "net/proxy", "pki/dns01"},
+		"proxy":     {"admin/cli/httpcmd", "admin/engine/proxyapi", "appliance/manager/certificates", "net/proxy", "pki/dns01"},
 		"volumes":   {"admin/cli/volumecmd", "admin/engine/volumeapi", "appliance/manager/volumes", "appliance/volumehost", "appliance/wire/volumerpc", "exec/restic", "exec/treesync", "exec/writes", "net/lease"},
-		"releases":  {"admin/cli/folders", "admin/cli/stackcmd", "admin/compose", "admin/engine/stackapi", "admin/engine/stackhistory", "admin/mounts", "admin/release", "appliance/manager/judge"},
+		"releases":  {"admin/cli/folders", "admin/cli/stackcmd", "admin/compose", "admin/engine/stackapi", "admin/engine/stackhistory", "admin/engine/stackplan", "admin/engine/stackstate", "admin/mounts", "admin/release", "appliance/manager/judge"},
 		"builder":   {"admin/engine/buildkitapi", "exec/builder"},
 		"migration": {"admin/cli/migrate", "appliance/migrateapi"},
 		"dashboard": {"admin/dashboard"},
@@ -97,13 +97,10 @@ func additions() map[string][]string {
 func coreImports() map[string][]string {
 	return map[string][]string{
 		"admin/cli":                  {"admin/cli/historycmd", "admin/cli/httpcmd", "admin/cli/migrate", "admin/cli/stackcmd", "admin/cli/volumecmd", "admin/dashboard"},
-		"admin/engine":               {"admin/engine/buildkitapi", "admin/engine/stackapi", "admin/engine/volumeapi"},
-		"admin/engine/skepapi":       {"admin/engine/volumeapi", "admin/release", "pki/dns01"},
-		"admin/engine/swarmapi":      {"admin/engine/stackhistory", "admin/engine/volumeapi", "admin/release"},
-		"admin/engine/swarmstate":    {"admin/release"},
+		"admin/engine":               {"admin/engine/buildkitapi", "admin/engine/proxyapi", "admin/engine/stackapi", "admin/engine/stackhistory", "admin/engine/stackplan", "admin/engine/stackstate", "admin/engine/volumeapi"},
 		"appliance":                  {"admin/dashboard", "admin/engine/volumeapi", "admin/mounts", "appliance/history/gather", "appliance/history/timeline", "appliance/history/usage", "appliance/migrateapi", "appliance/volumehost", "appliance/wire/volumerpc", "exec/builder", "exec/treesync", "net/lease", "net/proxy", "net/proxy/process"},
 		"appliance/dataplane":        {"net/proxy"},
-		"appliance/imagehost":        {"admin/release"},
+		"appliance/imagehost":        {"admin/engine/stackstate", "admin/release"},
 		"appliance/keeper":           {"net/lease"},
 		"appliance/manager":          {"appliance/manager/certificates", "appliance/manager/judge", "appliance/manager/volumes", "appliance/wire/volumerpc", "net/lease"},
 		"appliance/manager/forecast": {"appliance/manager/volumes"},

@@ -9,6 +9,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/client"
 
+	"skep/admin/api"
 	"skep/admin/cli/apiclient"
 	"skep/admin/release"
 	"skep/store/object"
@@ -73,5 +74,5 @@ func (s *remoteStack) nameNetworks(ctx context.Context, spec swarm.ServiceSpec) 
 		}
 		s.networks[n.Target] = found.Network.Name
 	}
-	return release.NameNetworks(spec, func(id string) string { return s.networks[id] }), nil
+	return api.NameNetworks(spec, func(id string) string { return s.networks[id] }), nil
 }

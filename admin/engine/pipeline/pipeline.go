@@ -23,11 +23,13 @@ type Step struct {
 	Prepare func(context.Context, *Change) func(*store.Tx)
 	// Apply adds to the transaction, or refuses it. It must not wait, and runs again if another write comes first.
 	Apply func(context.Context, *Change, *store.Tx) error
+	// Finish runs after the transaction of [Pipeline.Run] has succeeded. It can no longer refuse the change.
+	Finish func(context.Context, *Change)
 }
 
 func (s Step) sees(c *Change) bool { return c.Is(s.For) && (c.Spec != nil || s.Removals) }
 
-// Pipeline is a list of steps. A change passes it in four phases, one for each function of [Step].
+// Pipeline is a list of steps. A change passes it in five phases, one for each function of [Step].
 type Pipeline []Step
 
 // DryRun checks a change and reports on it.
@@ -58,10 +60,19 @@ func (p Pipeline) Run(ctx context.Context, state *swarmstate.State, c *Change) e
 			prepared[i] = s.Prepare(ctx, c)
 		}
 	}
-	return state.Change(ctx, func(_ *store.Snapshot, tx *store.Tx) error {
+	err := state.Change(ctx, func(_ *store.Snapshot, tx *store.Tx) error {
 		c.Now = time.Now()
 		return p.apply(ctx, c, tx, prepared)
 	})
+	if err != nil {
+		return err
+	}
+	for _, s := range p {
+		if s.Finish != nil && s.sees(c) {
+			s.Finish(ctx, c)
+		}
+	}
+	return nil
 }
 
 // Apply adds a change to the caller's transaction, without checks. After an error the transaction must be dropped.
@@ -79,8 +90,8 @@ func (p Pipeline) apply(ctx context.Context, c *Change, tx *store.Tx, prepared m
 		c.Old = old
 	}
 	for i, s := range p {
-		if finish := prepared[i]; finish != nil {
-			finish(tx)
+		if rest := prepared[i]; rest != nil {
+			rest(tx)
 		}
 		if s.Apply != nil && s.sees(c) {
 			if err := s.Apply(ctx, c, tx); err != nil {

@@ -44,6 +44,8 @@ type MonitorAPI struct {
 	Machine func() problems.Machine
 	// Crowded supplies the field of [problems.Facts]. It may be nil.
 	Crowded func(*store.Snapshot, time.Time) map[string]string
+	// AddedFacts adds the facts about the features that are not part of the core.
+	AddedFacts func(*problems.Facts, *store.Snapshot)
 	// Routed returns the subnets that a node has routes to. It may be nil.
 	Routed func(node string) []netip.Prefix
 	// Reports returns the problems that the swarm's nodes find of themselves. It may be nil.

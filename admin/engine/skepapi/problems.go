@@ -3,6 +3,8 @@ package skepapi
 import (
 	"cmp"
 	"context"
+	"crypto/x509"
+	"encoding/pem"
 	"net/http"
 	"slices"
 	"time"
@@ -12,7 +14,6 @@ import (
 	"skep/admin/api"
 	"skep/admin/engine/httpapi"
 	"skep/admin/engine/swarmstate"
-	"skep/admin/engine/volumeapi"
 	"skep/admin/problems"
 	"skep/store"
 	"skep/store/holders"
@@ -206,7 +207,6 @@ func (a *MonitorAPI) addState(f *problems.Facts, brief bool) {
 		for o := range s.Addresses.All() {
 			f.Floating = append(f.Floating, problems.Floating(holders.StatusOf(s, o)))
 		}
-		f.Volumes = volumeapi.Views(s, f.Now)
 		for _, split := range homes.NewSharing(s).Splits() {
 			f.Splits = append(f.Splits, problems.Split(split))
 		}
@@ -215,9 +215,7 @@ func (a *MonitorAPI) addState(f *problems.Facts, brief bool) {
 		}
 		f.AddressesInUse = s.AddressesInUse()
 		f.FormerUses = formerUses(s)
-		f.FailedReleases = failedReleases(s)
-		f.IncompleteReleases = incompleteReleases(s)
-		f.HTTP = new(HTTPView(s, f.Now))
+		a.AddedFacts(f, s)
 		f.Unmoved = slices.DeleteFunc(slices.Collect(s.PoolRecords()), func(p *object.PoolContainer) bool { return p.Error == "" })
 	}
 }
@@ -241,7 +239,11 @@ func (a *MonitorAPI) authority(s *store.Snapshot) *problems.CA {
 	if c == nil {
 		return nil
 	}
-	return &problems.CA{Root: leafOf(c.RootCA.Cert), External: a.Swarm.AuthorityProblem()}
+	ca := &problems.CA{External: a.Swarm.AuthorityProblem()}
+	if block, _ := pem.Decode(c.RootCA.Cert); block != nil {
+		ca.Root, _ = x509.ParseCertificate(block.Bytes) // nil if it is invalid
+	}
+	return ca
 }
 
 // Warnings returns the problems for docker info. It does not look at services and tasks.

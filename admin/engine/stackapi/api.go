@@ -16,6 +16,7 @@ import (
 	"skep/admin"
 	"skep/admin/api"
 	"skep/admin/engine/httpapi"
+	"skep/admin/engine/stackplan"
 	"skep/admin/engine/swarmapi"
 	"skep/admin/engine/swarmstate"
 )
@@ -25,6 +26,7 @@ type API struct {
 	Router   *httpapi.Router
 	State    *swarmstate.State
 	Services *swarmapi.API
+	Plans    *stackplan.API
 	// Self serves the node's whole API, through which a deploy creates networks, secrets and volumes, and asks other
 	// nodes. If it is nil, releases are left to the client.
 	Self http.Handler

@@ -6,7 +6,7 @@ import (
 	"reflect"
 
 	"skep/admin/engine/httpapi"
-	"skep/admin/engine/swarmstate"
+	"skep/admin/engine/stackstate"
 	"skep/store"
 	"skep/store/object"
 )
@@ -22,7 +22,7 @@ func (a *API) showDecisions(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	return httpapi.WriteJSON(w, http.StatusOK, swarmstate.Decisions(s, r.PathValue("name")))
+	return httpapi.WriteJSON(w, http.StatusOK, stackstate.Decisions(s, r.PathValue("name")))
 }
 
 // checkDecisions validates the decisions that a client has sent.

@@ -14,7 +14,7 @@ import (
 	"skep/admin/engine/hostaccess"
 	"skep/admin/engine/httpapi"
 	"skep/admin/engine/stackhistory"
-	"skep/admin/engine/swarmstate"
+	"skep/admin/engine/stackstate"
 	"skep/admin/release"
 	"skep/store"
 	"skep/store/errkind"
@@ -76,7 +76,7 @@ func fileOf(s *store.Snapshot, last *object.Release) api.StackFile {
 		} else if !isInherited {
 			file.By = r.By
 			file.Deployed = r.CreatedAt
-			file.Since = release.ByHand(r, swarmstate.Stack(s, r.Stack))
+			file.Since = release.ByHand(r, stackstate.Stack(s, r.Stack))
 			return file
 		}
 	}
@@ -127,7 +127,7 @@ func (a *API) keep(ctx context.Context, name string, sent api.StackFile) (reply 
 // whyNotReplaced says why a role may not replace the kept file of a stack, or returns "". An admin may deploy the
 // kept file again from the dashboard, which would run an operator's edits with an admin's rights.
 func whyNotReplaced(s *store.Snapshot, name string, role admin.Role) string {
-	kept := swarmstate.StackVariables(s, name)
+	kept := stackstate.StackVariables(s, name)
 	hasAdminsValues := kept != nil && kept.AdminOnly
 	if role < admin.Admin && (hasAdminsValues || hostaccess.IsAdminsStack(s, name)) {
 		return "the stack has access to the host, or has variables that only admins can see, so only admins can replace its Compose file"

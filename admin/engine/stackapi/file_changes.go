@@ -9,7 +9,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/admin/api"
-	"skep/admin/engine/swarmstate"
+	"skep/admin/engine/stackstate"
 	"skep/store"
 	"skep/store/object"
 )
@@ -20,7 +20,7 @@ import (
 // digests returns the digests of a stack's services, by their names.
 func digests(s *store.Snapshot, name string) map[string]string {
 	all := map[string]string{}
-	for service, spec := range swarmstate.StackSpecs(s, name) {
+	for service, spec := range stackstate.StackSpecs(s, name) {
 		all[service] = specDigest(spec)
 	}
 	return all

@@ -9,8 +9,8 @@ import (
 
 	"skep/admin/api"
 	"skep/admin/engine/httpapi"
-	"skep/admin/engine/swarmapi"
-	"skep/admin/engine/swarmstate"
+	"skep/admin/engine/stackplan"
+	"skep/admin/engine/stackstate"
 	"skep/admin/release"
 	"skep/store"
 	"skep/store/object"
@@ -40,7 +40,7 @@ func (a *API) showHistory(w http.ResponseWriter, r *http.Request) error {
 	}
 	releases := s.History(name)
 	history := api.History{Releases: []api.Release{}, Version: versionOf(releases)}
-	now := swarmstate.Stack(s, name)
+	now := stackstate.Stack(s, name)
 	for _, each := range releases {
 		history.Releases = append(history.Releases, release.View(each))
 	}
@@ -71,9 +71,9 @@ func (a *API) whyImageMissing(ctx context.Context, s *store.Snapshot, r *object.
 	}
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second) // a registry may not respond
 	defer cancel()
-	plan := swarmapi.CheckedPlan{State: s}
+	plan := stackplan.CheckedPlan{State: s}
 	plan.Release = r
-	if err := a.Services.FindImages(ctx, plan); err != nil {
+	if err := a.Plans.FindImages(ctx, plan); err != nil {
 		return err.Error()
 	}
 	return ""

@@ -11,7 +11,7 @@ import (
 
 	"skep/admin"
 	"skep/admin/api"
-	"skep/admin/engine/swarmstate"
+	"skep/admin/engine/stackstate"
 	"skep/admin/release"
 	"skep/store"
 	"skep/store/object"
@@ -146,7 +146,7 @@ func (a *API) run(ctx context.Context, s store.Proposer, r *object.Release) erro
 			if stored := currentVersion(snap, r); stored != nil { // a repeated deploy may have set AtOnce meanwhile
 				r.AtOnce = stored.AtOnce
 			}
-			return swarmstate.Stack(snap, r.Stack), nil
+			return stackstate.Stack(snap, r.Stack), nil
 		},
 		Send: func(ctx context.Context, step *object.ReleaseStep, now release.State) error {
 			if !release.Repeats(currentVersion(s.Snapshot(), r), saved) {

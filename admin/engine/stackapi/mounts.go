@@ -70,7 +70,7 @@ func (a *API) createVolumes(ctx context.Context, wanted api.StackObjects) error 
 		}
 	}
 	for _, v := range wanted.Volumes { // after all exist, because services that share volumes must run on one node
-		if err = a.Services.Volumes.Place(ctx, v.Name, wanted.Services); err != nil {
+		if err = a.Plans.Volumes.Place(ctx, v.Name, wanted.Services); err != nil {
 			return err
 		}
 	}

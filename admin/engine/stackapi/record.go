@@ -11,7 +11,7 @@ import (
 	"skep/admin"
 	"skep/admin/api"
 	"skep/admin/engine/stackhistory"
-	"skep/admin/engine/swarmapi"
+	"skep/admin/engine/stackplan"
 	"skep/store"
 	"skep/store/errkind"
 	"skep/store/object"
@@ -57,7 +57,7 @@ func retryStalePlans(f func() (api.ReleaseReply, error)) (reply api.ReleaseReply
 
 // record stores a planned release for the leader to run. If the leader would have nothing to do, the reply has the
 // release in Run, so that the client can check the unchanged services. decided is nil for a rollback.
-func (a *API) record(ctx context.Context, plan swarmapi.CheckedPlan, decided *object.StackDecisions) (reply api.ReleaseReply, err error) {
+func (a *API) record(ctx context.Context, plan stackplan.CheckedPlan, decided *object.StackDecisions) (reply api.ReleaseReply, err error) {
 	planned := plan.Release
 	caller := admin.Caller(ctx)
 	planned.By, planned.Role = cmp.Or(caller.Name, caller.Role.String()), caller.Role.String()

@@ -16,7 +16,8 @@ import (
 
 	"skep/admin"
 	"skep/admin/api"
-	"skep/admin/engine/swarmapi"
+	"skep/admin/engine/stackplan"
+	"skep/admin/engine/stackstate"
 	"skep/admin/engine/swarmstate"
 	"skep/admin/release"
 	"skep/exec/filetree"
@@ -53,7 +54,7 @@ func (a *API) planRollback(ctx context.Context, stack string, req api.RollbackRe
 	}
 	// Add the specs of the services that ran at the time, but were not in that release's file.
 	target = release.Whole(target, s.History(stack))
-	plan, err := a.Services.PlanStack(ctx, release.Wanted{Stack: stack, BackTo: target, StopJobs: req.StopJobs}, api.StackObjects{}, api.ReleaseRequest{})
+	plan, err := a.Plans.PlanStack(ctx, release.Wanted{Stack: stack, BackTo: target, StopJobs: req.StopJobs}, api.StackObjects{}, api.ReleaseRequest{})
 	if err != nil {
 		return reply, fmt.Errorf("nothing is rolled back to release %d: %w", target.Number, err)
 	}
@@ -80,7 +81,7 @@ func (a *API) planRollback(ctx context.Context, stack string, req api.RollbackRe
 		}
 	}
 	// The earlier images may have been deleted since. Find that out before any task is stopped.
-	if err = a.Services.FindImages(ctx, plan); err != nil {
+	if err = a.Plans.FindImages(ctx, plan); err != nil {
 		return reply, fmt.Errorf("nothing is rolled back to release %d: %w", target.Number, err)
 	}
 	reply, err = a.record(ctx, plan, nil)
@@ -93,10 +94,10 @@ func (a *API) planRollback(ctx context.Context, stack string, req api.RollbackRe
 
 // rejectVolumeSwitches returns an error if a rollback would switch a service from its current data to older data.
 // Leaving a volume that no task has written to loses nothing, and is allowed.
-func (a *API) rejectVolumeSwitches(ctx context.Context, plan swarmapi.CheckedPlan, target uint64) error {
+func (a *API) rejectVolumeSwitches(ctx context.Context, plan stackplan.CheckedPlan, target uint64) error {
 	stack := plan.Release.Stack
 	var switches []string
-	for _, s := range release.VolumeSwitches(plan.Release, swarmstate.Stack(plan.State, stack)) {
+	for _, s := range release.VolumeSwitches(plan.Release, stackstate.Stack(plan.State, stack)) {
 		if s.From.Type != mount.TypeVolume || !a.isUnwritten(ctx, s.From.Source) {
 			switches = append(switches, s.String())
 		}
@@ -132,7 +133,7 @@ func targetOf(s *store.Snapshot, stack string, req api.RollbackRequest) (*object
 		return nil, stalePlanError(stack)
 	}
 	if req.To == 0 {
-		if previous, doubt := release.RollbackTarget(swarmstate.Stack(s, stack)); previous != nil {
+		if previous, doubt := release.RollbackTarget(stackstate.Stack(s, stack)); previous != nil {
 			if doubt != "" {
 				return nil, errkind.Errorf(errdefs.ErrFailedPrecondition, "nothing is rolled back, because %s. Specify a release with 'skep stack rollback %s RELEASE'", doubt, stack)
 			}

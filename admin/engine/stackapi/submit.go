@@ -10,8 +10,8 @@ import (
 	"skep/admin"
 	"skep/admin/api"
 	"skep/admin/engine/httpapi"
-	"skep/admin/engine/swarmapi"
-	"skep/admin/engine/swarmstate"
+	"skep/admin/engine/stackplan"
+	"skep/admin/engine/stackstate"
 	"skep/admin/release"
 	"skep/store"
 	"skep/store/errkind"
@@ -38,7 +38,7 @@ func (a *API) submit(ctx context.Context, stack string, req api.ReleaseRequest) 
 func (a *API) planDeploy(ctx context.Context, stack string, req api.ReleaseRequest) (api.ReleaseReply, error) {
 	want := release.Wanted{Stack: stack, Services: object.Copy(req.Services), Prune: req.Prune, Inactive: req.Inactive, Unset: req.Unset, StopJobs: req.StopJobs}
 	others := api.StackObjects{Networks: req.Networks, Secrets: req.Secrets, Configs: req.Configs}
-	plan, err := a.Services.PlanStack(ctx, want, others, req)
+	plan, err := a.Plans.PlanStack(ctx, want, others, req)
 	if err != nil {
 		return api.ReleaseReply{}, err
 	}
@@ -69,7 +69,7 @@ func (a *API) planDeploy(ctx context.Context, stack string, req api.ReleaseReque
 	for _, spec := range req.Services {
 		specs[spec.Name] = spec
 	}
-	decided := mergedDecisions(swarmstate.Decisions(plan.State, stack), req.Decided, api.DecisionsOf(specs))
+	decided := mergedDecisions(stackstate.Decisions(plan.State, stack), req.Decided, api.DecisionsOf(specs))
 	decided.Mounts = mergedMounts(decided, req.Decided, admin.Caller(ctx).Role)
 	decided.Updates = plan.Updates
 	if len(plan.Updates) == 0 {
@@ -88,7 +88,7 @@ func (a *API) planDeploy(ctx context.Context, stack string, req api.ReleaseReque
 // checkComplete rejects an atomic deploy (--atomic: all or nothing) if some of its changes are "withheld", which means
 // that they cannot be deployed. The client reports such changes of files, the plan those of images whose tags do not
 // resolve, and unapplied those that conflict with a task's changes in a volume.
-func checkComplete(req api.ReleaseRequest, plan swarmapi.CheckedPlan, unapplied unappliedChanges) error {
+func checkComplete(req api.ReleaseRequest, plan stackplan.CheckedPlan, unapplied unappliedChanges) error {
 	withheld := slices.Concat(req.Withheld, plan.Withheld, unapplied.withheld)
 	if !req.Atomic || len(withheld) == 0 {
 		return nil
@@ -103,7 +103,7 @@ func checkComplete(req api.ReleaseRequest, plan swarmapi.CheckedPlan, unapplied 
 
 // upload stores the networks, secrets and configs of a checked plan, and then plans again so that the specs have their
 // IDs. The specs in want already have the images that the first plan resolved.
-func (a *API) upload(ctx context.Context, checked swarmapi.CheckedPlan, want release.Wanted, others api.StackObjects) (swarmapi.CheckedPlan, error) {
+func (a *API) upload(ctx context.Context, checked stackplan.CheckedPlan, want release.Wanted, others api.StackObjects) (stackplan.CheckedPlan, error) {
 	isUpload := func(s api.StackStep) bool { return s.Kind != "service" && s.Action != api.StepKeep }
 	uploads := slices.DeleteFunc(slices.Clone(checked.Steps), func(s api.StackStep) bool { return !isUpload(s) })
 	plan := checked
@@ -115,7 +115,7 @@ func (a *API) upload(ctx context.Context, checked swarmapi.CheckedPlan, want rel
 		if err = release.Upload(ctx, self, want.Stack, others, checked.Steps, func(string, string) {}); err != nil {
 			return plan, err
 		}
-		if plan, err = a.Services.Replan(ctx, checked, want, others); err != nil {
+		if plan, err = a.Plans.Replan(ctx, checked, want, others); err != nil {
 			return plan, err
 		}
 		if slices.ContainsFunc(plan.Steps, isUpload) {
@@ -149,7 +149,7 @@ func checkRequest(stack string, req api.ReleaseRequest) error {
 // attachFile gives a release its file and variables, and returns warnings for what it does not keep.
 func attachFile(s *store.Snapshot, r *object.Release, sent api.StackFile, role admin.Role) (warnings []string) {
 	if why := whyNotReplaced(s, r.Stack, role); why != "" {
-		r.Compose, r.Variables = s.StackFile(r.Stack), swarmstate.StackVariables(s, r.Stack)
+		r.Compose, r.Variables = s.StackFile(r.Stack), stackstate.StackVariables(s, r.Stack)
 		return []string{"the stored Compose file is not updated: " + why}
 	}
 	if why := tooLong(sent.Compose); why != "" {
@@ -167,7 +167,7 @@ func attachFile(s *store.Snapshot, r *object.Release, sent api.StackFile, role a
 // deployFile deploys a Compose file for a client that cannot translate it, such as the dashboard.
 func (a *API) deployFile(ctx context.Context, stack string, req api.StackRequest) (reply api.ReleaseReply, _ error) {
 	req.OnlyCheck = false
-	wanted, plan, err := a.Services.PlanFile(ctx, stack, req)
+	wanted, plan, err := a.Plans.PlanFile(ctx, stack, req)
 	switch {
 	case err != nil:
 		return reply, err

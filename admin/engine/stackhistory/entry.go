@@ -15,7 +15,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/admin/api"
-	"skep/admin/engine/swarmstate"
+	"skep/admin/engine/stackstate"
 	"skep/admin/release"
 	"skep/store"
 	"skep/store/object"
@@ -42,7 +42,7 @@ func Store(tx *store.Tx, planned *object.Release) Stored {
 
 func newEntry(tx *store.Tx, stack string) *entry {
 	s := tx.Base()
-	return &entry{s: s, tx: tx, now: swarmstate.Stack(s, stack), history: s.History(stack)}
+	return &entry{s: s, tx: tx, now: stackstate.Stack(s, stack), history: s.History(stack)}
 }
 
 // entry writes a release into the history of its stack.

@@ -12,6 +12,7 @@ import (
 	"skep/admin"
 	"skep/admin/api"
 	"skep/admin/engine/pipeline"
+	"skep/admin/engine/stackstate"
 	"skep/admin/engine/swarmstate"
 	"skep/admin/release"
 	"skep/store"
@@ -46,14 +47,6 @@ func Step() pipeline.Step {
 	}
 }
 
-// SweepAfterRemoval runs [Sweep] if the service that c has removed was in a stack with a stored file or releases.
-func SweepAfterRemoval(ctx context.Context, state *swarmstate.State, c *pipeline.Change) {
-	stack := c.Old.Spec.Labels[api.StackLabel]
-	if _, hasFile := c.State.Stacks.Get(stack); hasFile || c.State.LastRelease(stack) != nil {
-		Sweep(ctx, state)
-	}
-}
-
 // lastFor returns the last release of a spec's stack. It returns nil if the service is in no stack, or the stack has no
 // releases.
 func lastFor(s *store.Snapshot, spec *swarm.ServiceSpec) *object.Release {
@@ -72,7 +65,7 @@ func admit(s *store.Snapshot, spec *swarm.ServiceSpec, replacesTasks bool) (warn
 	if last == nil {
 		return nil, nil
 	}
-	now := swarmstate.Stack(s, last.Stack)
+	now := stackstate.Stack(s, last.Stack)
 	release.KeepSafeUpdates(last, now, spec)
 	switch live := now.Service(spec.Name); {
 	case live == nil: // a new service conflicts with nothing

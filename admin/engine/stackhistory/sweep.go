@@ -5,10 +5,24 @@ import (
 	"slices"
 
 	"skep/admin/api"
+	"skep/admin/engine/pipeline"
 	"skep/admin/engine/swarmstate"
 	"skep/store"
 	"skep/store/object"
 )
+
+// SweepStep runs [Sweep] after the removal of a service whose stack has a stored file or releases.
+func SweepStep(state *swarmstate.State) pipeline.Step {
+	return pipeline.Step{For: pipeline.Any, Removals: true, Finish: func(ctx context.Context, c *pipeline.Change) {
+		if c.Spec != nil {
+			return
+		}
+		stack := c.Old.Spec.Labels[api.StackLabel]
+		if _, hasFile := c.State.Stacks.Get(stack); hasFile || c.State.LastRelease(stack) != nil {
+			Sweep(ctx, state)
+		}
+	}}
+}
 
 // Sweep deletes the kept Compose file and the history of releases of each stack that has no services left.
 // Docker's API has no request that removes a stack: a stack is gone when its last service is.

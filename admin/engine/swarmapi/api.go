@@ -9,14 +9,14 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/admin"
-	"skep/admin/api"
 	"skep/admin/engine/hostaccess"
 	"skep/admin/engine/httpapi"
+	"skep/admin/engine/pipeline"
 	"skep/admin/engine/remote"
 	"skep/admin/engine/swarmstate"
-	"skep/admin/engine/volumeapi"
 	"skep/exec/dockerpath"
 	"skep/exec/imagetag"
+	"skep/store"
 )
 
 // Networks finds the networks that a service names.
@@ -31,18 +31,23 @@ type API struct {
 	State    *swarmstate.State
 	Networks Networks
 	Guard    *hostaccess.Guard
-	Volumes  *volumeapi.API
 	Nodes    *remote.Client
 	Logs     *LogAPI
 	Cluster  *ClusterAPI
+	// Added has the steps of the features that are not part of the core; see [API.Pipeline].
+	Added []pipeline.Step
+	// VolumeWarnings returns the warnings about a service's swarm volumes.
+	VolumeWarnings func(*pipeline.Change) (ofChange, advice []string)
+	// CheckSecret refuses the caller to create or remove the secret of a name, if a feature depends on it.
+	CheckSecret func(ctx context.Context, s *store.Snapshot, name string) error
+	// Replaced is called when the secret or config id has replaced the data of its name.
+	Replaced func(ctx context.Context, state *swarmstate.State, id string) error
 	// ResolveImage returns the image that a name means for a service.
 	ResolveImage func(ctx context.Context, ref string, auth *registry.AuthConfig) (imagetag.Resolution, error)
 	// TaggedAt returns when the image name:tag@digest got its tag, or the zero time. It may be nil.
 	TaggedAt func(ctx context.Context, ref string) time.Time
 	// DeclaredVolumes returns the paths that an image declares with VOLUME. It may be nil.
 	DeclaredVolumes func(ctx context.Context, ref string, auth *registry.AuthConfig) ([]string, error)
-	// ReadCompose returns the objects of a Compose file. It may be nil.
-	ReadCompose func(ctx context.Context, name string, req api.StackRequest) (api.StackObjects, error)
 	// DockerPaths are what this node mounts in place of Docker's.
 	DockerPaths dockerpath.Node
 	// FacesInternet reports whether the internet may reach this machine. It may be nil.
@@ -64,6 +69,5 @@ func (a *API) Routes() []admin.Route {
 		a.secretRoutes(),
 		a.configRoutes(),
 		a.distributionRoutes(),
-		a.stackRoutes(),
 	)
 }

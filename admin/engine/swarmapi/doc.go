@@ -1,5 +1,5 @@
 // Package swarmapi is the API of the swarm: its settings, nodes, services, tasks, secrets and
-// configs, and the plan for a stack.
+// configs.
 //
 // It runs nothing by itself: a request changes the store, and the manager's loops act on that. A
 // request specifies the version of the object that it is based on, so that a client cannot
@@ -15,6 +15,5 @@
 // the caller's rights. Such labels are dormant: they have no effect until a request changes them and passes the
 // checks, even if an admin updates another part of the service.
 //
-// The files stack*.go plan the deploy of a stack: they pin its images, and give each step a dry run in the pipeline.
-// Package stackapi stores the plan and carries it out.
+// Package stackplan plans the deploy of a stack with the same rules, through the dry runs in dryrun.go and the pipeline.
 package swarmapi

@@ -24,7 +24,7 @@ func CheckLabels(old *object.Service, spec swarm.ServiceSpec) error {
 	old = cmp.Or(old, &object.Service{})
 	err := cmp.Or(
 		checkNames(onService, spec.Labels, old.Spec.Labels),
-		checkNames(onContainer, containerOf(spec).Labels, containerOf(old.Spec).Labels),
+		checkNames(onContainer, ContainerOf(spec).Labels, ContainerOf(old.Spec).Labels),
 		checkAddresses(old.Spec, spec),
 		checkAnywhere(old.Spec, spec),
 		checkFolders(spec),
@@ -32,7 +32,7 @@ func CheckLabels(old *object.Service, spec swarm.ServiceSpec) error {
 		checkHealth(old.Spec, spec),
 		checkStarted(old.Spec, spec))
 	if err == nil && LabelsApply(old, spec) {
-		err = cmp.Or(checkWoken(old, spec), checkOptions(containerOf(spec)), checkDevices(&spec.TaskTemplate))
+		err = cmp.Or(checkWoken(old, spec), checkOptions(ContainerOf(spec)), checkDevices(&spec.TaskTemplate))
 	}
 	if err != nil {
 		return errkind.Errorf(errdefs.ErrInvalidArgument, "%v", err)
@@ -50,7 +50,7 @@ func checkAnywhere(was, spec swarm.ServiceSpec) error {
 
 func checkFolders(spec swarm.ServiceSpec) error {
 	_, partnersErr := labelspec.Partners(spec.Labels)
-	_, versionsErr := labelspec.FolderVersions(containerOf(spec).Labels)
+	_, versionsErr := labelspec.FolderVersions(ContainerOf(spec).Labels)
 	return cmp.Or(partnersErr, versionsErr)
 }
 
@@ -81,13 +81,14 @@ func checkStarted(was, spec swarm.ServiceSpec) error {
 	return nil
 }
 
-func containerOf(spec swarm.ServiceSpec) *swarm.ContainerSpec {
+// ContainerOf returns the container of a spec, or an empty one.
+func ContainerOf(spec swarm.ServiceSpec) *swarm.ContainerSpec {
 	return cmp.Or(spec.TaskTemplate.ContainerSpec, &swarm.ContainerSpec{})
 }
 
 // mountsOf returns the mounts of a service, with those of its label for tmpfs.
 func mountsOf(spec swarm.ServiceSpec) *container.HostConfig {
-	c := containerOf(spec)
+	c := ContainerOf(spec)
 	h := &container.HostConfig{Mounts: c.Mounts}
 	_ = labelspec.Apply(map[string]string{labelspec.Tmpfs: c.Labels[labelspec.Tmpfs]}, &container.Config{}, h) // checkOptions reports it
 	return h

@@ -113,7 +113,7 @@ func sameLetters(a, b string) bool {
 // names suggest.
 func LabelWarnings(spec swarm.ServiceSpec) (list []string) {
 	all := known()
-	for _, labels := range []map[string]string{spec.Labels, containerOf(spec).Labels} {
+	for _, labels := range []map[string]string{spec.Labels, ContainerOf(spec).Labels} {
 		for _, label := range slices.Sorted(maps.Keys(labels)) {
 			if strings.HasPrefix(strings.ToLower(label), prefix) && all[label] == "" && !httpspec.Ours(label) {
 				list = append(list, fmt.Sprintf("service %s: label %.80q has no effect, but may have one in a later version: names that start with %s are reserved for Skep", spec.Name, label, prefix))

@@ -26,7 +26,7 @@ type lookups struct {
 }
 
 type lookup struct {
-	name  imageName
+	name  ImageName
 	found imagetag.Resolution
 	at    time.Time
 }
@@ -47,14 +47,14 @@ func (l *lookups) remember(ref string, answer digest.Digest, found imagetag.Reso
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if found.Source == imagetag.Registry {
-		l.list = slices.DeleteFunc(l.list, func(old lookup) bool { return old.name.tag == tag })
+		l.list = slices.DeleteFunc(l.list, func(old lookup) bool { return old.name.Tag == tag })
 		return
 	}
-	l.list = append(l.list[max(0, len(l.list)+1-maxLookups):], lookup{imageName{tag, answer}, found, time.Now()})
+	l.list = append(l.list[max(0, len(l.list)+1-maxLookups):], lookup{ImageName{tag, answer}, found, time.Now()})
 }
 
 // take removes and returns the last lookup that had this result.
-func (l *lookups) take(name imageName) (imagetag.Resolution, bool) {
+func (l *lookups) take(name ImageName) (imagetag.Resolution, bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for i, each := range slices.Backward(l.list) {

@@ -12,7 +12,6 @@ import (
 	"skep/admin"
 	"skep/admin/engine/httpapi"
 	"skep/admin/engine/swarmstate"
-	"skep/admin/engine/volumeapi"
 	"skep/store"
 	"skep/store/errkind"
 	"skep/store/object"
@@ -187,7 +186,7 @@ func (a *ClusterAPI) removeNode(_ http.ResponseWriter, r *http.Request) error {
 			return errkind.Errorf(errdefs.ErrFailedPrecondition, "node %s is not down and can't be removed", n.ID)
 		}
 		// One refusal names all that --force would give up.
-		if err := errors.Join(volumeapi.CheckNodeRemoval(s, n), a.checkDeparture(r, n.ID)); err != nil && !httpapi.Flag(r, "force") {
+		if err := errors.Join(a.CheckNodeRemoval(s, n), a.checkDeparture(r, n.ID)); err != nil && !httpapi.Flag(r, "force") {
 			return err
 		}
 		tx.Delete(n)

@@ -14,7 +14,6 @@ import (
 	"skep/admin"
 	"skep/admin/api"
 	"skep/admin/engine/httpapi"
-	"skep/admin/engine/stackhistory"
 	"skep/admin/engine/swarmstate"
 	"skep/store"
 	"skep/store/custody"
@@ -70,7 +69,7 @@ func checkSecretData(s *store.Snapshot, name string, data []byte, deploy string)
 
 // checkNewSecret refuses a stack's secret that would take the place of another in a route that can't use it.
 func checkNewSecret(s *store.Snapshot, spec swarm.SecretSpec) error {
-	if _, taken := exactlyNamed(s.Secrets, spec.Name); taken {
+	if _, taken := swarmstate.ExactlyNamed(s.Secrets, spec.Name); taken {
 		return nil // the store refuses it
 	}
 	if err := httproute.CheckSecret(s, spec.Name, spec.Data, spec.Labels[labelspec.Stack], time.Now()); err != nil {
@@ -141,7 +140,7 @@ func (p payloads[O, Spec]) replace(w http.ResponseWriter, r *http.Request) error
 		return err
 	}
 	admin.NameObject(r.Context(), id)
-	if err = stackhistory.Rotate(context.WithoutCancel(r.Context()), p.api.State, id); err != nil {
+	if err = p.api.Replaced(context.WithoutCancel(r.Context()), p.api.State, id); err != nil {
 		return fmt.Errorf("the %s was updated, but a rollback could restore its old data, so run the command again: %w", p.kind, err)
 	}
 	return httpapi.WriteJSON(w, http.StatusOK, swarm.SecretCreateResponse{ID: id})

@@ -9,7 +9,6 @@ import (
 	"skep/admin"
 	"skep/admin/api"
 	"skep/admin/engine/httpapi"
-	"skep/admin/engine/volumeapi"
 	"skep/store"
 	"skep/store/custody"
 	"skep/store/object"
@@ -29,7 +28,7 @@ func (a *API) secretPayloads() payloads[*object.Secret, swarm.SecretSpec] {
 			return payloadSpec{&s.Annotations, s.Data, s.Templating, s.Driver}
 		},
 		validate: object.ValidateSecret,
-		allow:    volumeapi.CheckSecret,
+		allow:    a.CheckSecret,
 		create: func(id string, spec swarm.SecretSpec) *object.Secret {
 			return &object.Secret{Secret: swarm.Secret{ID: id, Spec: spec}}
 		},

@@ -21,7 +21,7 @@ func (a *API) allowHostAccess(ctx context.Context, c *pipeline.Change) error {
 		return nil
 	case c.Is(pipeline.Rollback):
 		labelsApply = c.Old.PreviousOptions
-	case changesWork(c.State, c.Old, *c.Spec):
+	case ChangesWork(c.State, c.Old, *c.Spec):
 		labelsApply = LabelsApply(c.Old, *c.Spec)
 	default:
 		return nil // the tasks run the same as before, so an operator can scale an admin's service
@@ -34,7 +34,7 @@ func (a *API) allowHostAccess(ctx context.Context, c *pipeline.Change) error {
 }
 
 func (a *API) markPayloads(ctx context.Context, c *pipeline.Change) func(*store.Tx) {
-	if c.Spec == nil || !c.Is(pipeline.NewSpec) || !changesWork(c.State, c.Old, *c.Spec) {
+	if c.Spec == nil || !c.Is(pipeline.NewSpec) || !ChangesWork(c.State, c.Old, *c.Spec) {
 		return nil
 	}
 	return a.Guard.Marks(ctx, c.State, *c.Spec)
@@ -55,7 +55,7 @@ func keepRestrictions(ctx context.Context, c *pipeline.Change, tx *store.Tx) err
 	}
 	// An admin's rollback does not lift the restriction that the previous spec had.
 	restricts := hostaccess.Restricts(ctx, *c.Spec)
-	if changesWork(c.State, c.Old, *c.Spec) && (restricts || !goesBack) {
+	if ChangesWork(c.State, c.Old, *c.Spec) && (restricts || !goesBack) {
 		store.RestrictService(tx, c.New, restricts)
 	}
 	return nil

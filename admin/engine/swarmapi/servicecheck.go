@@ -1,6 +1,7 @@
 package swarmapi
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -8,6 +9,8 @@ import (
 
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/swarm"
+
+	"github.com/moby/moby/api/types/network"
 
 	"skep/admin/engine/httpapi"
 	"skep/admin/engine/pipeline"
@@ -20,8 +23,8 @@ import (
 	"skep/store/object"
 )
 
-// pinTimeout limits how long a service waits for a registry to return a digest.
-const pinTimeout = 25 * time.Second
+// LookupTimeout limits how long a service waits for a registry to return a digest.
+const LookupTimeout = 25 * time.Second
 
 // specStep refuses a spec that can never run.
 func (a *API) specStep() pipeline.Step {
@@ -212,10 +215,10 @@ func missing(kind string, names []string) error {
 // checkPorts refuses ports that another service publishes. Two services may
 // publish the same port in host mode: the scheduler puts them on different nodes.
 func checkPorts(s *store.Snapshot, id string, endpoint *swarm.EndpointSpec) error {
-	wanted := map[publishedPort]swarm.PortConfigPublishMode{}
+	wanted := map[PublishedPort]swarm.PortConfigPublishMode{}
 	for _, p := range object.PortsOf(endpoint) {
 		if p.PublishedPort != 0 {
-			wanted[publishedOf(p)] = p.PublishMode
+			wanted[PublishedOf(p)] = p.PublishMode
 		}
 	}
 	if len(wanted) == 0 {
@@ -227,7 +230,7 @@ func checkPorts(s *store.Snapshot, id string, endpoint *swarm.EndpointSpec) erro
 		}
 		// The allocated ports include those that the spec asks for.
 		for _, p := range slices.Concat(other.Endpoint.Ports, object.PortsOf(other.Spec.EndpointSpec)) {
-			mode, clash := wanted[publishedOf(p)]
+			mode, clash := wanted[PublishedOf(p)]
 			has := p.PublishMode
 			if !clash || mode == swarm.PortConfigPublishModeHost && has == mode {
 				continue
@@ -247,4 +250,15 @@ func checkPorts(s *store.Snapshot, id string, endpoint *swarm.EndpointSpec) erro
 func needsPin(old, now swarm.ServiceSpec) bool {
 	o, n := old.TaskTemplate.ContainerSpec, now.TaskTemplate.ContainerSpec
 	return o == nil || n == nil || o.Image != n.Image || old.TaskTemplate.ForceUpdate != now.TaskTemplate.ForceUpdate
+}
+
+// PublishedPort identifies a published port.
+type PublishedPort struct {
+	Number   uint32
+	Protocol network.IPProtocol
+}
+
+// PublishedOf returns the port that p publishes.
+func PublishedOf(p swarm.PortConfig) PublishedPort {
+	return PublishedPort{p.PublishedPort, cmp.Or(p.Protocol, network.TCP)}
 }

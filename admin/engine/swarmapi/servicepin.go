@@ -21,13 +21,14 @@ import (
 	"skep/store/object"
 )
 
-// imageName is a service's image in its parts. Either may be empty.
-type imageName struct {
-	tag    string // as users write it, with the repository
-	digest digest.Digest
+// ImageName is a service's image in its parts. Either may be empty.
+type ImageName struct {
+	Tag    string // as users write it, with the repository
+	Digest digest.Digest
 }
 
-func splitImage(spec *swarm.ServiceSpec) (name imageName) {
+// SplitImage returns the parts of a spec's image.
+func SplitImage(spec *swarm.ServiceSpec) (name ImageName) {
 	c := spec.TaskTemplate.ContainerSpec
 	if c == nil {
 		return name
@@ -37,10 +38,10 @@ func splitImage(spec *swarm.ServiceSpec) (name imageName) {
 		return name
 	}
 	if t, ok := reference.TagNameOnly(ref).(reference.Tagged); ok {
-		name.tag = reference.FamiliarName(ref) + ":" + t.Tag()
+		name.Tag = reference.FamiliarName(ref) + ":" + t.Tag()
 	}
 	if d, ok := ref.(reference.Digested); ok {
-		name.digest = d.Digest()
+		name.Digest = d.Digest()
 	}
 	return name
 }
@@ -53,7 +54,7 @@ type pinner struct {
 	old   *object.Service // nil for a new service
 	spec  *swarm.ServiceSpec
 	auth  *registry.AuthConfig
-	name  imageName
+	name  ImageName
 	// running is the digest that the service has under the same tag, if any.
 	running digest.Digest
 	// taken is the lookup whose image the service gets, if any.
@@ -66,12 +67,12 @@ type pinner struct {
 }
 
 func (a *API) pinner(s *store.Snapshot, old *object.Service, spec *swarm.ServiceSpec, auth *registry.AuthConfig) *pinner {
-	p := &pinner{api: a, state: s, old: old, spec: spec, auth: auth, name: splitImage(spec)}
+	p := &pinner{api: a, state: s, old: old, spec: spec, auth: auth, name: SplitImage(spec)}
 	if old == nil {
 		return p
 	}
-	if was := splitImage(&old.Spec); was.tag == p.name.tag {
-		p.running = was.digest
+	if was := SplitImage(&old.Spec); was.Tag == p.name.Tag {
+		p.running = was.Digest
 		if auth == nil {
 			p.auth = old.Auth
 		}
@@ -108,23 +109,23 @@ func (p *pinner) settle(ctx context.Context, lookup pipeline.ImageLookup) []stri
 }
 
 func (p *pinner) choose(ctx context.Context, lookup pipeline.ImageLookup) []string {
-	if p.name.tag == "" {
+	if p.name.Tag == "" {
 		return nil
 	}
 	if found, ok := p.api.lookups.take(p.name); ok {
 		return p.followLookup(ctx, found)
 	}
 	switch {
-	case p.name.digest != "":
+	case p.name.Digest != "":
 		return p.checkPinned(ctx)
 	case lookup.ByServer && (p.old == nil || needsPin(p.old.Spec, *p.spec)):
 		return p.pin(ctx)
 	case p.old == nil:
 		return nil
-	case lookup.Dropped && splitImage(&p.old.Spec).digest != "":
+	case lookup.Dropped && SplitImage(&p.old.Spec).Digest != "":
 		return p.pin(ctx)
 	case lookup.Dropped && len(api.DiffSpecs(p.old.Spec, *p.spec)) == 0:
-		return []string{fmt.Sprintf("nothing has changed: image %s is not pinned to a digest, so only --force makes the tasks pull it again", p.name.tag)}
+		return []string{fmt.Sprintf("nothing has changed: image %s is not pinned to a digest, so only --force makes the tasks pull it again", p.name.Tag)}
 	case p.running != "":
 		return p.unpin(ctx)
 	}
@@ -133,7 +134,7 @@ func (p *pinner) choose(ctx context.Context, lookup pipeline.ImageLookup) []stri
 
 // pin adds the digest to the image, so that all tasks run the same one.
 func (p *pinner) pin(ctx context.Context) []string {
-	if p.name.tag == "" || p.name.digest != "" {
+	if p.name.Tag == "" || p.name.Digest != "" {
 		return nil
 	}
 	found, err := p.resolve(ctx)
@@ -147,11 +148,11 @@ func (p *pinner) pin(ctx context.Context) []string {
 
 // pinBuilt pins the image with an ID, which this node has built under the tag. The tag may mean another build by now.
 func (p *pinner) pinBuilt(ctx context.Context, id string) []string {
-	lookup, cancel := context.WithTimeout(ctx, pinTimeout)
+	lookup, cancel := context.WithTimeout(ctx, LookupTimeout)
 	defer cancel()
-	found, err := p.api.ResolveImage(lookup, p.name.tag+"@"+id, p.auth)
+	found, err := p.api.ResolveImage(lookup, p.name.Tag+"@"+id, p.auth)
 	if err != nil { // a load balancer may have led the build to another manager
-		return append(p.pin(ctx), fmt.Sprintf("this manager does not have the image that was built as %s, so service %s gets the newest image with that name", p.name.tag, p.spec.Name))
+		return append(p.pin(ctx), fmt.Sprintf("this manager does not have the image that was built as %s, so service %s gets the newest image with that name", p.name.Tag, p.spec.Name))
 	}
 	return p.take(ctx, found)
 }
@@ -162,7 +163,7 @@ func (p *pinner) unpin(ctx context.Context) []string {
 	found, err := p.resolve(ctx)
 	switch {
 	case err != nil:
-		return p.keep(fmt.Sprintf("image %s could not be looked up: %v", p.name.tag, err))
+		return p.keep(fmt.Sprintf("image %s could not be looked up: %v", p.name.Tag, err))
 	case found.Source == imagetag.Stale:
 		return p.take(ctx, found)
 	}
@@ -181,7 +182,7 @@ func (p *pinner) followLookup(ctx context.Context, found imagetag.Resolution) []
 
 // checkPinned handles a digest that the client has chosen.
 func (p *pinner) checkPinned(ctx context.Context) []string {
-	if p.running == p.name.digest && p.old.Spec.TaskTemplate.ForceUpdate != p.spec.TaskTemplate.ForceUpdate {
+	if p.running == p.name.Digest && p.old.Spec.TaskTemplate.ForceUpdate != p.spec.TaskTemplate.ForceUpdate {
 		return p.force(ctx)
 	}
 	return nil
@@ -193,7 +194,7 @@ func (p *pinner) force(ctx context.Context) []string {
 	switch {
 	case err != nil, found.Descriptor.Digest == p.running:
 	case found.Source == imagetag.Registry:
-		return []string{fmt.Sprintf("the registry has a different image for %[1]s, but the service keeps its current image: use '--image %[1]s' to update it", p.name.tag)}
+		return []string{fmt.Sprintf("the registry has a different image for %[1]s, but the service keeps its current image: use '--image %[1]s' to update it", p.name.Tag)}
 	case found.Source == imagetag.Made && p.isFresh(found):
 		return p.take(ctx, found)
 	}
@@ -207,7 +208,7 @@ func (p *pinner) isFresh(found imagetag.Resolution) bool {
 		return false
 	}
 	for r := range p.state.Releases.All() {
-		hasImage := slices.ContainsFunc(r.Specs(), func(spec *swarm.ServiceSpec) bool { return splitImage(spec).digest == found.Descriptor.Digest })
+		hasImage := slices.ContainsFunc(r.Specs(), func(spec *swarm.ServiceSpec) bool { return SplitImage(spec).Digest == found.Descriptor.Digest })
 		if hasImage && !r.IsRecorded() {
 			return false
 		}
@@ -220,9 +221,9 @@ func (p *pinner) isFresh(found imagetag.Resolution) bool {
 }
 
 func (p *pinner) resolve(ctx context.Context) (imagetag.Resolution, error) {
-	ctx, cancel := context.WithTimeout(ctx, pinTimeout)
+	ctx, cancel := context.WithTimeout(ctx, LookupTimeout)
 	defer cancel()
-	found, err := p.api.ResolveImage(ctx, p.name.tag, p.auth)
+	found, err := p.api.ResolveImage(ctx, p.name.Tag, p.auth)
 	if err == nil && found.Descriptor.Digest.Validate() != nil {
 		err = errors.New("no digest known")
 	}
@@ -241,15 +242,15 @@ func (p *pinner) take(ctx context.Context, found imagetag.Resolution) []string {
 	if changes && found.Unchecked && !found.At.After(p.old.UpdatedAt) && p.runsPulled(ctx) {
 		// The registry's image has taken the place of this build, which an outage must not bring back.
 		p.isUnresolved, p.cause = true, found.Cause
-		return p.keep(fmt.Sprintf("image %s could not be looked up in its registry", p.name.tag))
+		return p.keep(fmt.Sprintf("image %s could not be looked up in its registry", p.name.Tag))
 	}
 	p.taken = &found
 	warnings := []string{found.Warning}
 	if changes && found.Source == imagetag.Made && p.older(ctx, found) {
-		warnings = append(warnings, fmt.Sprintf("image %s is older than the one that the service ran: to return to the previous image, run 'docker service rollback %s'", p.name.tag, p.spec.Name))
+		warnings = append(warnings, fmt.Sprintf("image %s is older than the one that the service ran: to return to the previous image, run 'docker service rollback %s'", p.name.Tag, p.spec.Name))
 	}
-	if found.Descriptor.Digest != p.name.digest {
-		p.spec.TaskTemplate.ContainerSpec.Image = p.name.tag + "@" + found.Descriptor.Digest.String()
+	if found.Descriptor.Digest != p.name.Digest {
+		p.spec.TaskTemplate.ContainerSpec.Image = p.name.Tag + "@" + found.Descriptor.Digest.String()
 		api.SetPlatforms(p.spec, found.DistributionInspect)
 	}
 	return slices.DeleteFunc(warnings, func(w string) bool { return w == "" })
@@ -257,12 +258,12 @@ func (p *pinner) take(ctx context.Context, found imagetag.Resolution) []string {
 
 // older reports whether the running image got the tag after the one that was found.
 func (p *pinner) older(ctx context.Context, found imagetag.Resolution) bool {
-	return p.api.TaggedAt != nil && !found.At.IsZero() && p.api.TaggedAt(ctx, p.name.tag+"@"+p.running.String()).After(found.At)
+	return p.api.TaggedAt != nil && !found.At.IsZero() && p.api.TaggedAt(ctx, p.name.Tag+"@"+p.running.String()).After(found.At)
 }
 
 // runsPulled reports whether the service's image is from a registry.
 func (p *pinner) runsPulled(ctx context.Context) bool {
-	found, err := p.api.ResolveImage(ctx, p.name.tag+"@"+p.running.String(), p.auth)
+	found, err := p.api.ResolveImage(ctx, p.name.Tag+"@"+p.running.String(), p.auth)
 	return err == nil && found.Pulled
 }
 

@@ -12,7 +12,6 @@ import (
 	"skep/admin"
 	"skep/admin/engine/httpapi"
 	"skep/admin/engine/pipeline"
-	"skep/admin/engine/stackhistory"
 	"skep/admin/engine/swarmstate"
 	"skep/store"
 	"skep/store/cron"
@@ -117,13 +116,13 @@ func decodeService(r *http.Request) (swarm.ServiceSpec, *registry.AuthConfig, er
 		return swarm.ServiceSpec{}, nil, httpapi.Invalid("Networks and TaskTemplate.Networks differ: list the networks only in TaskTemplate.Networks")
 	}
 	gateSpec(&spec, httpapi.Minor(r))
-	fillSpec(&spec)
+	FillSpec(&spec)
 	return spec, auth, nil
 }
 
-// fillSpec sets the few defaults that are stored. The others are added when a
+// FillSpec sets the few defaults that are stored. The others are added when a
 // spec is shown.
-func fillSpec(spec *swarm.ServiceSpec) {
+func FillSpec(spec *swarm.ServiceSpec) {
 	spec.Labels = httpapi.OrEmpty(spec.Labels)
 	if c := spec.TaskTemplate.ContainerSpec; c != nil && c.Isolation == "" {
 		c.Isolation = "default"
@@ -150,13 +149,7 @@ func unusedName(s *store.Snapshot) string {
 
 // Change takes a change of a service through the pipeline.
 func (a *API) Change(ctx context.Context, c *pipeline.Change) error {
-	if err := a.Pipeline().Run(ctx, a.State, c); err != nil {
-		return err
-	}
-	if c.Spec == nil {
-		stackhistory.SweepAfterRemoval(ctx, a.State, c)
-	}
-	return nil
+	return a.Pipeline().Run(ctx, a.State, c)
 }
 
 // decodeChange returns the change that a request for a new spec asks for, without the service that it is for.

@@ -14,9 +14,9 @@ import (
 	"skep/store/startorder"
 )
 
-// changesWork reports whether the tasks of a service run something else with spec. The labels are
+// ChangesWork reports whether the tasks of a service run something else with spec. The labels are
 // the only input of templates that an update can change. They do for a new service, whose old is nil.
-func changesWork(s *store.Snapshot, old *object.Service, spec swarm.ServiceSpec) bool {
+func ChangesWork(s *store.Snapshot, old *object.Service, spec swarm.ServiceSpec) bool {
 	if old == nil {
 		return true
 	}

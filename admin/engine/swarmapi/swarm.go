@@ -36,6 +36,8 @@ type ClusterAPI struct {
 	HoldStop func() (release func())
 	// CheckDeparture refuses the loss of a node with the last copy of a needed image; "" is this node. It may be nil.
 	CheckDeparture func(ctx context.Context, node string) error
+	// CheckNodeRemoval refuses to remove a node whose data the swarm still needs.
+	CheckNodeRemoval func(*store.Snapshot, *object.Node) error
 
 	versions versions
 }

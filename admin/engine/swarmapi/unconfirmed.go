@@ -22,7 +22,7 @@ func (p *pinner) mark(ctx context.Context) {
 // doubt returns why the registry may have a newer image than the one that the service gets, or "".
 func (p *pinner) doubt(ctx context.Context) string {
 	stale := p.taken != nil && p.taken.Source == imagetag.Stale
-	if p.running == "" || p.running != splitImage(p.spec).digest {
+	if p.running == "" || p.running != SplitImage(p.spec).Digest {
 		if stale {
 			return p.taken.Warning
 		}

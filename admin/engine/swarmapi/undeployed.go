@@ -20,8 +20,8 @@ func (a *API) Undeployed(ctx context.Context, s *store.Snapshot, spec swarm.Serv
 	if c == nil {
 		return nil, nil, httpapi.Invalid("service %.200s: ContainerSpec is missing", spec.Name)
 	}
-	fillSpec(&spec)
-	if err := (&stackPlanner{state: s}).resolvePayloads(c); err != nil {
+	FillSpec(&spec)
+	if err := ResolvePayloads(s, c, nil); err != nil {
 		return nil, nil, err
 	}
 	if err := cmp.Or(a.checkService(ctx, s, "", &spec), CheckLabels(nil, spec)); err != nil {

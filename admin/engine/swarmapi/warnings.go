@@ -15,7 +15,6 @@ import (
 	"skep/admin/engine/hostapi"
 	"skep/admin/engine/pipeline"
 	"skep/admin/engine/swarmstate"
-	"skep/admin/engine/volumeapi"
 	"skep/store"
 	"skep/store/homes"
 	"skep/store/object"
@@ -42,10 +41,10 @@ func (a *API) changeWarnings(ctx context.Context, c *pipeline.Change) (warnings,
 	}
 	running := a.inspectOnce(ctx, s, old)
 	warnings = dueWarnings(s, warned, spec, homes.ReplacementWarnings)
-	advice = a.serviceWarnings(spec)
+	advice = a.SpecWarnings(spec)
+	ofChange, ofVolumes := a.VolumeWarnings(c)
 	if byRelease {
-		endedProtection, ofVolumes := a.Volumes.Warnings(s, old, spec)
-		warnings = slices.Concat(endedProtection, a.openedWarnings(s, old, spec, privateInFile), warnings)
+		warnings = slices.Concat(ofChange, a.openedWarnings(s, old, spec, privateInFile), warnings)
 		advice = append(advice, ofVolumes...)
 		// A release makes a task with a named volume wait for its node, so only directories alone are at risk.
 		isNamedVolume := func(m mount.Mount) bool { return m.Type == mount.TypeVolume && m.Source != "" }
@@ -54,7 +53,7 @@ func (a *API) changeWarnings(ctx context.Context, c *pipeline.Change) (warnings,
 		}
 	} else {
 		warnings = slices.Concat(warnings, dueWarnings(s, warned, spec, homes.MoveWarnings), homes.SplitWarnings(s, spec),
-			volumeapi.ServiceWarnings(s, old, spec), a.openedWarnings(s, old, spec, privateByCommand))
+			ofChange, ofVolumes, a.openedWarnings(s, old, spec, privateByCommand))
 	}
 	if old == nil {
 		return warnings, append(advice, newAnonymousWarnings(spec)...)
@@ -78,8 +77,8 @@ func dueWarnings(s *store.Snapshot, old *object.Service, spec swarm.ServiceSpec,
 	return slices.DeleteFunc(risks(s, spec), func(text string) bool { return slices.Contains(known, text) })
 }
 
-// serviceWarnings returns the warnings that follow from a spec alone.
-func (a *API) serviceWarnings(spec swarm.ServiceSpec) []string {
+// SpecWarnings returns the warnings that follow from a spec alone.
+func (a *API) SpecWarnings(spec swarm.ServiceSpec) []string {
 	warnings := slices.Concat(LabelWarnings(spec), endpointWarnings(spec), constraintWarnings(spec), retryWarnings(spec))
 	c := spec.TaskTemplate.ContainerSpec
 	if c == nil {

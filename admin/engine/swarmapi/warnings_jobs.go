@@ -62,7 +62,7 @@ func retryWarnings(spec swarm.ServiceSpec) []string {
 // order, so the job may not have begun its next run.
 func migrationWarnings(s *store.Snapshot, old *object.Service, spec swarm.ServiceSpec) (warnings []string) {
 	stillWaits := old.Order != nil && spec.Labels[labelspec.After] != ""
-	if !stillWaits || splitImage(&old.Spec) == splitImage(&spec) {
+	if !stillWaits || SplitImage(&old.Spec) == SplitImage(&spec) {
 		return nil
 	}
 	for _, id := range startorder.Dependencies(s, old) {

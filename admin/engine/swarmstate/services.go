@@ -6,6 +6,7 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/swarm"
 
+	"skep/admin/api"
 	"skep/store"
 	"skep/store/errkind"
 	"skep/store/httpspec"
@@ -108,4 +109,20 @@ func IsDown(s *store.Snapshot, node string) bool {
 func NeedsIngress(spec swarm.ServiceSpec) bool {
 	routes, _ := httpspec.Parse(spec.Labels) // wrong labels give none
 	return len(routes) > 0 || slices.ContainsFunc(object.PortsOf(spec.EndpointSpec), object.InMesh)
+}
+
+// ExactlyNamed returns the object with a name. Unlike Find it takes no prefix of an ID.
+func ExactlyNamed[O object.Object](t *store.Table[O], name string) (O, bool) {
+	o, err := t.Find(name)
+	return o, err == nil && store.Name(o) == name
+}
+
+// NameNetworks returns a spec whose networks have their names in place of their IDs.
+func NameNetworks(s *store.Snapshot, spec swarm.ServiceSpec) swarm.ServiceSpec {
+	return api.NameNetworks(spec, func(id string) string {
+		if n, ok := s.Networks.Get(id); ok {
+			return n.Spec.Name
+		}
+		return ""
+	})
 }

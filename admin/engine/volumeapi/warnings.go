@@ -9,6 +9,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/admin/api"
+	"skep/admin/engine/pipeline"
 	"skep/store"
 	"skep/store/homes"
 	"skep/store/labelspec"
@@ -16,19 +17,18 @@ import (
 	"skep/store/volumes"
 )
 
-// Warnings returns the warnings about volumes for one service in the plan of a stack: that its new spec ends backups
-// or reduces copies, that some of its data is not copied, or that it cannot be updated start-first. old may be nil.
-// The stack's other services are ignored, because the same file is about to give them the same volume options.
-func (*API) Warnings(s *store.Snapshot, old *object.Service, spec swarm.ServiceSpec) (ended, advice []string) {
-	stack := spec.Labels[volumes.StackLabel]
-	return warnings(newDraft(s), old, spec, func(o *object.Service) bool { return stack != "" && o.Spec.Labels[volumes.StackLabel] == stack })
-}
-
-// ServiceWarnings is [API.Warnings] for a request that changes only this service.
-func ServiceWarnings(s *store.Snapshot, old *object.Service, spec swarm.ServiceSpec) []string {
-	d := newDraft(s)
-	ended, advice := warnings(d, old, spec, func(*object.Service) bool { return false })
-	return slices.Concat(ended, d.FailoverWarnings(), advice)
+// Warnings returns the warnings about a service's volumes: that its new spec ends backups, reduces copies or prevents a
+// failover, and as advice, that some of its data is not copied, or that it cannot be updated start-first.
+func Warnings(c *pipeline.Change) (ofChange, advice []string) {
+	d := newDraft(c.State)
+	if c.Is(pipeline.Plan) {
+		// The same file is about to give the stack's other services the same volume options. The plan looks at
+		// failovers once it has all services.
+		stack := c.Spec.Labels[volumes.StackLabel]
+		return warnings(d, c.Old, *c.Spec, func(o *object.Service) bool { return stack != "" && o.Spec.Labels[volumes.StackLabel] == stack })
+	}
+	ended, advice := warnings(d, c.Old, *c.Spec, func(*object.Service) bool { return false })
+	return slices.Concat(ended, d.FailoverWarnings()), advice
 }
 
 func newDraft(s *store.Snapshot) Draft {

@@ -1,4 +1,4 @@
-package skepapi
+package proxyapi
 
 import (
 	"context"
@@ -81,7 +81,7 @@ func parseBinding(b api.ACMEBinding) (*object.ExternalAccount, error) {
 // bind registers an ACME account with the binding in c. It returns nil if c has no binding, or if the swarm already
 // has an account with it. Some HMAC keys work only once, so a key cannot be tested without using it: bind first
 // checks the change on a copy of the settings, and the caller must store the account.
-func (a *HTTPAPI) bind(ctx context.Context, c api.HTTPChange) (*object.ACMEAccount, error) {
+func (a *API) bind(ctx context.Context, c api.HTTPChange) (*object.ACMEAccount, error) {
 	if c.Binding == nil {
 		return nil, nil
 	}
@@ -145,7 +145,7 @@ func register(ctx context.Context, p *object.Proxy) (*object.ACMEAccount, error)
 }
 
 // addAuthority adds the binding and the DNS providers to the proxy's status, without their secrets.
-func (v *httpViewer) addAuthority(p *object.Proxy) {
+func (v *viewer) addAuthority(p *object.Proxy) {
 	if p.External != nil {
 		v.status.Settings.KeyID = p.External.KeyID
 	}

@@ -1,4 +1,4 @@
-package skepapi
+package proxyapi
 
 import (
 	"encoding/json"
@@ -44,7 +44,7 @@ func TestTry_WaitsAsLongAsItIsTold(t *testing.T) {
 	})}
 	go func() { _ = server.ActivateAndServe() }()
 
-	a := &HTTPAPI{DNS: dns01.Resolver{Servers: []string{conn.LocalAddr().String()}}}
+	a := &API{DNS: dns01.Resolver{Servers: []string{conn.LocalAddr().String()}}}
 	zone := object.DNSProvider{
 		Zone: "a.test", Kind: dns01.Hetzner, Credentials: map[string]string{dns01.CredentialFile: "token"},
 		Options: map[string]string{dns01.OptionServer: api.URL, dns01.OptionNameServers: a.DNS.Servers[0]},

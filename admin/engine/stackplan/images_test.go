@@ -1,12 +1,10 @@
-package swarmapi
+package stackplan
 
 import (
 	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
-	"net/http/httptest"
 	"strings"
 	"testing"
 	"time"
@@ -16,6 +14,7 @@ import (
 	"github.com/opencontainers/go-digest"
 
 	"skep/admin/api"
+	"skep/admin/engine/swarmapi"
 	"skep/exec/imagetag"
 	"skep/store"
 	"skep/store/object"
@@ -30,33 +29,29 @@ func appSpec(image string) swarm.ServiceSpec {
 	return spec
 }
 
-// movedSwarm returns a planner for a swarm whose service runs the version "old" since the second 100. The tag has meant
-// the version "new" since taggedAt.
-func movedSwarm(t *testing.T, taggedAt int64, more ...object.Object) *stackPlanner {
+// movedSwarm returns a planner for a swarm whose service runs the version "old". The tag has moved to "new" since.
+func movedSwarm(t *testing.T) *planner {
 	t.Helper()
 	s := store.New()
 	tx := store.Begin(s.Snapshot())
 	tx.Create(&object.Cluster{ID: "swarm", Format: object.CurrentFormat})
 	store.CreateService(tx, appSpec(pinned("old")), nil)
-	for _, o := range more {
-		tx.Create(o)
-	}
 	command, err := tx.Encode(time.Unix(100, 0))
 	if err = errors.Join(err, s.Apply(1, command)); err != nil {
 		t.Fatal(err)
 	}
 	resolve := func(_ context.Context, ref string, _ *registry.AuthConfig) (imagetag.Resolution, error) {
 		_, id, _ := strings.Cut(ref, "@")
-		found := imagetag.Resolution{Source: imagetag.Made, At: time.Unix(taggedAt, 0)}
+		found := imagetag.Resolution{Source: imagetag.Made, At: time.Unix(200, 0)}
 		found.Descriptor.Digest = digest.FromString(cmp.Or(id, "new"))
 		return found, nil
 	}
-	return &stackPlanner{api: &API{ResolveImage: resolve}, state: s.Snapshot()}
+	return &planner{api: &API{Services: &swarmapi.API{ResolveImage: resolve}}, state: s.Snapshot()}
 }
 
 func expectPin(t *testing.T, req api.ReleaseRequest, version string, isNamed bool) {
 	t.Helper()
-	p, specs := movedSwarm(t, 200), []swarm.ServiceSpec{appSpec("docker.io/library/app:1")}
+	p, specs := movedSwarm(t), []swarm.ServiceSpec{appSpec("docker.io/library/app:1")}
 	err := p.pinAll(t.Context(), specs, req)
 	if got := specs[0].TaskTemplate.ContainerSpec.Image; err != nil || got != pinned(version) || strings.Contains(fmt.Sprint(p.Notes), "the tag app:1 has moved") != isNamed {
 		t.Errorf("got %s, %q, %v; want the version %s", got, p.Notes, err, version)
@@ -70,25 +65,6 @@ func TestRule7_ImagesBelongToTheirReleaseByID(t *testing.T) {
 func TestRule12_ATagThatHasMovedIsNamed(t *testing.T) {
 	expectPin(t, api.ReleaseRequest{}, "new", true)
 	expectPin(t, api.ReleaseRequest{KeepImages: []string{"s_app"}}, "old", false)
-}
-
-func TestRule15_ARestartTakesOnlyALaterBuild(t *testing.T) {
-	unsent := &object.Release{ID: "s/2", Stack: "s", Role: "admin", Steps: []object.ReleaseStep{{Name: "s_app", Spec: new(appSpec(pinned("new")))}}}
-	for name, tt := range map[string]struct {
-		swarm *stackPlanner
-		want  string
-	}{
-		"built since":                {swarm: movedSwarm(t, 200), want: "new"},
-		"built before a rollback":    {swarm: movedSwarm(t, 50), want: "old"},
-		"built for a failed release": {swarm: movedSwarm(t, 200, unsent), want: "old"},
-	} {
-		spec := appSpec(pinned("old"))
-		spec.TaskTemplate.ForceUpdate++
-		tt.swarm.api.pinner(tt.swarm.state, tt.swarm.existing("s_app"), &spec, nil).settle(t.Context(), imageLookup(httptest.NewRequest(http.MethodPost, "/", nil)))
-		if got := spec.TaskTemplate.ContainerSpec.Image; got != pinned(tt.want) {
-			t.Errorf("%s: got %s, want the version %s", name, got, tt.want)
-		}
-	}
 }
 
 func TestRule7_ATagThatItsRegistryDoesNotResolveIsWithheld(t *testing.T) {
@@ -105,9 +81,9 @@ func TestRule7_ATagThatItsRegistryDoesNotResolveIsWithheld(t *testing.T) {
 		"--resolve-image never": {err: errors.New("not found"), req: api.ReleaseRequest{ResolveImage: api.ResolveNever}},
 		"pull_policy: missing":  {err: errors.New("not found"), req: api.ReleaseRequest{KeepImages: []string{"s_app"}}},
 	} {
-		p := movedSwarm(t, 200)
+		p := movedSwarm(t)
 		tt.found.Descriptor.Digest = digest.FromString("old")
-		p.api.ResolveImage = func(context.Context, string, *registry.AuthConfig) (imagetag.Resolution, error) {
+		p.api.Services.ResolveImage = func(context.Context, string, *registry.AuthConfig) (imagetag.Resolution, error) {
 			return tt.found, tt.err
 		}
 		err := p.pinAll(t.Context(), []swarm.ServiceSpec{appSpec("app:1")}, tt.req)

@@ -1,4 +1,4 @@
-package swarmapi
+package stackplan
 
 import (
 	"context"
@@ -10,7 +10,8 @@ import (
 
 	"skep/admin/api"
 	"skep/admin/engine/httpapi"
-	"skep/admin/engine/swarmstate"
+	"skep/admin/engine/stackstate"
+	"skep/admin/engine/swarmapi"
 	"skep/store"
 	"skep/store/errkind"
 	"skep/store/volumes"
@@ -34,17 +35,17 @@ func (a *API) imageVolumes(w http.ResponseWriter, r *http.Request) error {
 }
 
 func (a *API) declaredVolumes(ctx context.Context, image string, auth *registry.AuthConfig) ([]string, error) {
-	if a.DeclaredVolumes == nil {
+	if a.Services.DeclaredVolumes == nil {
 		return nil, errkind.Errorf(errdefs.ErrNotImplemented, "this server cannot inspect images")
 	}
-	ctx, cancel := context.WithTimeout(ctx, pinTimeout)
+	ctx, cancel := context.WithTimeout(ctx, swarmapi.LookupTimeout)
 	defer cancel()
-	return a.DeclaredVolumes(ctx, image, auth)
+	return a.Services.DeclaredVolumes(ctx, image, auth)
 }
 
 // swarmFor returns the facts about the swarm that the translation of the Compose file of the stack name depends on.
 func (a *API) swarmFor(ctx context.Context, s *store.Snapshot, name string, logins api.RegistryLogins) *api.StackSwarm {
-	known := &api.StackSwarm{Services: swarmstate.StackSpecs(s, name), Decided: swarmstate.Decisions(s, name)}
+	known := &api.StackSwarm{Services: stackstate.StackSpecs(s, name), Decided: stackstate.Decisions(s, name)}
 	known.ImageVolumes = func(image string) ([]string, error) { return a.declaredVolumes(ctx, image, logins.For(image)) }
 	known.LastFile = func() string { return s.StackFile(name) }
 	known.HasVolume = func(name string) (ofSwarm, local bool) {

@@ -1,4 +1,7 @@
-package skepapi
+// Package proxyapi serves /skep/http, the API behind "skep http": the settings of the swarm's HTTP proxy, its routes and
+// certificates, and the requests that it has served. It only changes the store: the leader gets the certificates, and
+// sends the routes to the nodes.
+package proxyapi
 
 import (
 	"context"
@@ -42,9 +45,8 @@ type Proxy interface {
 	Logged(ctx context.Context, f api.HTTPFilter, most int) ([]api.HTTPRequest, error)
 }
 
-// HTTPAPI serves /skep/http, the API behind "skep http": the settings of the swarm's HTTP proxy, its routes and
-// certificates, and the requests that it has served.
-type HTTPAPI struct {
+// API serves the routes of the proxy.
+type API struct {
 	State *swarmstate.State
 	Nodes *remote.Client
 	Proxy Proxy
@@ -52,7 +54,7 @@ type HTTPAPI struct {
 }
 
 // Routes returns the routes.
-func (a *HTTPAPI) Routes() []api.Route {
+func (a *API) Routes() []api.Route {
 	return []api.Route{
 		{Pattern: "GET " + api.HTTPStatusPath, Role: admin.Viewer, Callers: api.ClientCallers, Handle: a.status},
 		{Pattern: "GET " + api.HTTPRootPath, Role: admin.Viewer, Callers: api.ClientCallers, Handle: a.root},
@@ -68,12 +70,12 @@ func (a *HTTPAPI) Routes() []api.Route {
 
 // status replies with the proxy's settings, routes and certificates from the store, and adds the recent traffic of
 // each route, which only the nodes' proxies know.
-func (a *HTTPAPI) status(w http.ResponseWriter, r *http.Request) error {
+func (a *API) status(w http.ResponseWriter, r *http.Request) error {
 	s, err := a.State.Read(r.Context())
 	if err != nil {
 		return err
 	}
-	status := HTTPView(s, time.Now())
+	status := View(s, time.Now())
 	if (status.Enabled || len(status.Routes) > 0) && !swarmstate.Stale(r.Context()) {
 		recent, times := a.gather(r.Context(), status.Nodes)
 		for i, route := range status.Routes {
@@ -85,7 +87,7 @@ func (a *HTTPAPI) status(w http.ResponseWriter, r *http.Request) error {
 }
 
 // awaitPorts waits briefly until the nodes have tried to bind the proxy's ports, and notes the results in nodes.
-func (a *HTTPAPI) awaitPorts(ctx context.Context, nodes []api.HTTPNode) {
+func (a *API) awaitPorts(ctx context.Context, nodes []api.HTTPNode) {
 	backoff := pace.Backoff{First: 20 * time.Millisecond, Max: time.Second}
 	for began := time.Now(); time.Since(began) < bindTimeout; {
 		a.gather(ctx, nodes)
@@ -100,7 +102,7 @@ type routeKey struct{ service, name string }
 
 // gather asks the nodes for their recent traffic. It returns the counts of requests by service, and the response
 // times by route. It also notes the state of each node's proxy in nodes.
-func (a *HTTPAPI) gather(ctx context.Context, nodes []api.HTTPNode) (map[string]api.HTTPCounts, map[routeKey]latency.Histogram) {
+func (a *API) gather(ctx context.Context, nodes []api.HTTPNode) (map[string]api.HTTPCounts, map[routeKey]latency.Histogram) {
 	self := a.State.Info(ctx).NodeID
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
@@ -137,7 +139,7 @@ func (a *HTTPAPI) gather(ctx context.Context, nodes []api.HTTPNode) (map[string]
 	return sums, times
 }
 
-func (a *HTTPAPI) trafficOf(ctx context.Context, node, self string) (api.HTTPTraffic, error) {
+func (a *API) trafficOf(ctx context.Context, node, self string) (api.HTTPTraffic, error) {
 	if node == self {
 		return a.Proxy.Traffic(ctx)
 	}
@@ -145,7 +147,7 @@ func (a *HTTPAPI) trafficOf(ctx context.Context, node, self string) (api.HTTPTra
 }
 
 // traffic replies with the counters of this node's proxy.
-func (a *HTTPAPI) traffic(w http.ResponseWriter, r *http.Request) error {
+func (a *API) traffic(w http.ResponseWriter, r *http.Request) error {
 	t, err := a.Proxy.Traffic(r.Context())
 	if err != nil {
 		return err
@@ -155,7 +157,7 @@ func (a *HTTPAPI) traffic(w http.ResponseWriter, r *http.Request) error {
 
 // logged replies with the newest requests that match the filter in the query, at most as many as the parameter tail
 // says.
-func (a *HTTPAPI) logged(w http.ResponseWriter, r *http.Request) error {
+func (a *API) logged(w http.ResponseWriter, r *http.Request) error {
 	most, err := strconv.Atoi(httpapi.Param(r, "tail"))
 	if err != nil || most < 1 || most > api.MaxHTTPRequests {
 		return httpapi.Invalid("tail: want a number from 1 to %d", api.MaxHTTPRequests)
@@ -173,7 +175,7 @@ func (a *HTTPAPI) logged(w http.ResponseWriter, r *http.Request) error {
 
 // requests replies with entries of this node's access log. With the parameter tail it searches the log. Otherwise it
 // returns the requests after a sequence number, with which a client follows the log.
-func (a *HTTPAPI) requests(w http.ResponseWriter, r *http.Request) error {
+func (a *API) requests(w http.ResponseWriter, r *http.Request) error {
 	if httpapi.Param(r, "tail") != "" {
 		return a.logged(w, r)
 	}
@@ -191,7 +193,7 @@ func (a *HTTPAPI) requests(w http.ResponseWriter, r *http.Request) error {
 
 // root replies with the certificate of the swarm's own CA, which signs the certificates of routes whose tls is
 // "internal".
-func (a *HTTPAPI) root(w http.ResponseWriter, r *http.Request) error {
+func (a *API) root(w http.ResponseWriter, r *http.Request) error {
 	s, err := a.State.Read(r.Context())
 	if err != nil {
 		return err

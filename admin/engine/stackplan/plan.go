@@ -1,4 +1,7 @@
-package swarmapi
+// Package stackplan plans the deploy of a stack. It pins the images, lets package release order the services, and gives
+// each step a dry run with the caller's rights, so that a deploy is refused before it has changed anything. It stores
+// nothing: package stackapi stores the plan and carries it out.
+package stackplan
 
 import (
 	"context"
@@ -8,23 +11,33 @@ import (
 
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/network"
-	"github.com/moby/moby/api/types/swarm"
 
 	"skep/admin"
 	"skep/admin/api"
 	"skep/admin/engine/httpapi"
 	"skep/admin/engine/networkapi"
 	"skep/admin/engine/pipeline"
+	"skep/admin/engine/swarmapi"
+	"skep/admin/engine/swarmstate"
 	"skep/admin/engine/volumeapi"
 	"skep/admin/release"
 	"skep/store"
-	"skep/store/custody"
 	"skep/store/errkind"
-	"skep/store/labelspec"
 	"skep/store/object"
 )
 
-func (a *API) stackRoutes() []admin.Route {
+// API makes plans, and serves the routes that show them.
+type API struct {
+	Router   *httpapi.Router
+	State    *swarmstate.State
+	Services *swarmapi.API
+	Volumes  *volumeapi.API
+	// ReadCompose returns the objects of a Compose file. It may be nil.
+	ReadCompose func(ctx context.Context, name string, req api.StackRequest) (api.StackObjects, error)
+}
+
+// Routes returns the routes for clients.
+func (a *API) Routes() []admin.Route {
 	return []admin.Route{
 		// Audited, because a plan shows whether a secret has the data that was sent.
 		a.Router.Write(admin.Operator, "POST /skep/stacks/{name}/plan", a.planStack),
@@ -103,7 +116,7 @@ type CheckedPlan struct {
 // The networks, secrets and configs of others come before the services. images says how those of the
 // services are looked up. It changes the specs of want.
 func (a *API) PlanStack(ctx context.Context, want release.Wanted, others api.StackObjects, images api.ReleaseRequest) (_ CheckedPlan, err error) {
-	p := stackPlanner{api: a}
+	p := planner{api: a}
 	p.StackNotes = others.StackNotes
 	if p.state, err = a.State.Read(ctx); err != nil {
 		return CheckedPlan{}, err
@@ -116,7 +129,7 @@ func (a *API) PlanStack(ctx context.Context, want release.Wanted, others api.Sta
 
 // Replan is [API.PlanStack] for the specs that an earlier plan has given their images.
 func (a *API) Replan(ctx context.Context, earlier CheckedPlan, want release.Wanted, others api.StackObjects) (_ CheckedPlan, err error) {
-	p := stackPlanner{api: a, name: want.Stack, freed: map[publishedPort]bool{}, created: map[string]bool{}, revived: map[string]string{}}
+	p := planner{api: a, name: want.Stack, freed: map[swarmapi.PublishedPort]bool{}, created: map[swarmapi.ObjectName]string{}}
 	p.StackPlan = earlier.images
 	p.Warnings = slices.Clone(p.Warnings)
 	if p.state, err = a.State.Read(ctx); err != nil {
@@ -124,7 +137,7 @@ func (a *API) Replan(ctx context.Context, earlier CheckedPlan, want release.Want
 	}
 	p.draft = pipeline.Draft{
 		Services: map[string]*object.Service{}, Secrets: map[string][]byte{}, Volumes: map[string]*object.Volume{},
-		Objects: new(a.Guard.SwarmObjects(ctx, p.state)), Stored: p.storedPart,
+		Objects: new(a.Services.Guard.SwarmObjects(ctx, p.state)), Stored: p.storedPart,
 	}
 	if err = p.addObjects(ctx, others); err != nil {
 		return CheckedPlan{}, err
@@ -134,8 +147,8 @@ func (a *API) Replan(ctx context.Context, earlier CheckedPlan, want release.Want
 	return CheckedPlan{StackPlan: p.StackPlan, Release: planned.Release, State: p.state, Advice: p.advice, Updates: planned.Updates, images: earlier.images}, err
 }
 
-// stackPlanner compares a stack's objects with the swarm's state.
-type stackPlanner struct {
+// planner compares a stack's objects with the swarm's state.
+type planner struct {
 	api.StackPlan
 	api   *API
 	state *store.Snapshot
@@ -145,47 +158,51 @@ type stackPlanner struct {
 	// draft has the services, secrets and volumes of earlier steps.
 	draft pipeline.Draft
 	// freed are the ports that earlier steps stop publishing.
-	freed map[publishedPort]bool
-	// created are the objects that earlier steps create, as "KIND NAME".
-	created map[string]bool
-	// revived has the IDs of those among them that are former versions.
-	revived map[string]string
+	freed map[swarmapi.PublishedPort]bool
+	// created are the objects that earlier steps create or give new data. Those that are former versions have their IDs.
+	created map[swarmapi.ObjectName]string
 }
 
-func (p *stackPlanner) advise(texts ...string) {
+func (p *planner) advise(texts ...string) {
 	p.Warnings = append(p.Warnings, texts...)
 	p.advice = append(p.advice, texts...)
 }
 
-func (p *stackPlanner) addObjects(ctx context.Context, wanted api.StackObjects) error {
+func (p *planner) addObjects(ctx context.Context, wanted api.StackObjects) error {
 	for _, n := range wanted.Networks {
 		if err := p.addNetwork(n); err != nil {
 			return fmt.Errorf("network %s: %w", n.Name, err)
 		}
 	}
 	for _, spec := range wanted.Secrets {
-		if err := p.api.secretPayloads().plan(ctx, p, spec); err != nil {
+		plan, err := p.api.Services.PlanSecret(ctx, p.state, spec)
+		if err != nil {
 			return fmt.Errorf("secret %s: %w", spec.Name, err)
 		}
-		if err := volumeapi.CheckSecret(ctx, p.state, spec.Name); err != nil && p.Steps[len(p.Steps)-1].Action == api.StepCreate {
+		if err = volumeapi.CheckSecret(ctx, p.state, spec.Name); err != nil && plan.Step.Action == api.StepCreate {
 			return err
 		}
+		p.addPayload(plan)
 		p.draft.Secrets[spec.Name] = spec.Data
 	}
 	for _, spec := range wanted.Configs {
-		if err := p.api.configPayloads().plan(ctx, p, spec); err != nil {
+		plan, err := p.api.Services.PlanConfig(ctx, p.state, spec)
+		if err != nil {
 			return fmt.Errorf("config %s: %w", spec.Name, err)
 		}
-	}
-	for _, s := range p.Steps {
-		if s.Action == api.StepCreate {
-			p.created[s.Kind+" "+s.Name] = true
-		}
+		p.addPayload(plan)
 	}
 	return nil
 }
 
-func (p *stackPlanner) addNetwork(req network.CreateRequest) error {
+func (p *planner) addPayload(plan swarmapi.PayloadPlan) {
+	p.Steps = append(p.Steps, plan.Step)
+	if plan.Step.Action == api.StepCreate || plan.HasNewData {
+		p.created[swarmapi.ObjectName{Kind: plan.Step.Kind, Name: plan.Step.Name}] = plan.Revived
+	}
+}
+
+func (p *planner) addNetwork(req network.CreateRequest) error {
 	if req.Driver != "overlay" {
 		return httpapi.Invalid("services need the driver overlay, not %s", req.Driver)
 	}
@@ -202,58 +219,19 @@ func (p *stackPlanner) addNetwork(req network.CreateRequest) error {
 	} else if err = networkapi.CheckConflicts(p.state, n); err != nil {
 		return err
 	}
+	if step.Action == api.StepCreate {
+		p.created[swarmapi.ObjectName{Kind: step.Kind, Name: step.Name}] = ""
+	}
 	p.Steps = append(p.Steps, step)
 	return nil
 }
 
 // ownNetwork returns the stack's network of a name, or nil. One that was removed keeps the name until its tasks have ended.
-func (p *stackPlanner) ownNetwork(name string) *object.Network {
+func (p *planner) ownNetwork(name string) *object.Network {
 	for n := range p.state.Networks.By(store.ByName, name) {
 		if n.Spec.Name == name && !n.PendingDelete && n.Spec.Labels[api.StackLabel] == p.name {
 			return n
 		}
 	}
 	return nil
-}
-
-// plan adds the step for a secret or a config.
-func (p payloads[O, Spec]) plan(ctx context.Context, planner *stackPlanner, spec Spec) error {
-	if err := p.validate(spec); err != nil {
-		return err
-	}
-	now := p.common(&spec)
-	if now.driver != nil {
-		return httpapi.Unbuilt("secret drivers are")
-	}
-	step := api.StackStep{Kind: p.kind, Name: now.Name, Action: api.StepCreate, Body: spec}
-	var labels map[string]string
-	if o, ok := exactlyNamed(p.table(planner.state), now.Name); ok {
-		old := p.common(p.spec(o))
-		changes := api.DiffSpecs(swarm.Annotations{Name: old.Name, Labels: custody.Shown(old.Labels)}, *now.Annotations)
-		if labels = old.Labels; !p.onlyRelabels(ctx, planner.state, o, now) {
-			if err := p.allowChange(ctx, planner.state, o); err != nil {
-				return err
-			}
-			if err := p.checkDeployed(planner.state, o, spec); err != nil {
-				return httpapi.Invalid("it already exists with different data, so give it a new name: %v", err)
-			}
-			changes = append(changes, api.StackChange{Field: "Data", To: "new version"})
-			planner.created[p.kind+" "+now.Name] = true
-			if former, isKnown := p.formerWith(ctx, planner.state, spec); isKnown {
-				planner.revived[p.kind+" "+now.Name] = former.Key()
-			}
-		}
-		step = step.Existing(o.Key(), o.Metadata().Version, changes)
-	}
-	if err := labelspec.CheckPayloadLabels(labels, now.Labels); err != nil {
-		return httpapi.Invalid("%v", err)
-	}
-	planner.Steps = append(planner.Steps, step)
-	return nil
-}
-
-// exactlyNamed returns the object with a name. Unlike Find it takes no prefix of an ID.
-func exactlyNamed[O object.Object](t *store.Table[O], name string) (O, bool) {
-	o, err := t.Find(name)
-	return o, err == nil && store.Name(o) == name
 }

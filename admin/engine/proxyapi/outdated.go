@@ -1,4 +1,4 @@
-package skepapi
+package proxyapi
 
 import (
 	"slices"

@@ -1,4 +1,4 @@
-package skepapi
+package proxyapi
 
 import (
 	"net/http"
@@ -31,7 +31,7 @@ const (
 var errDisabled = errkind.Errorf(errdefs.ErrFailedPrecondition, "the proxy is not enabled: run 'skep http enable --email ADDRESS'")
 
 // renew marks the chosen certificates for renewal, and replies without waiting for the leader's attempts.
-func (a *HTTPAPI) renew(w http.ResponseWriter, r *http.Request) error {
+func (a *API) renew(w http.ResponseWriter, r *http.Request) error {
 	req, err := api.Decode[api.Renewal](r)
 	if err != nil {
 		return err
@@ -44,7 +44,7 @@ func (a *HTTPAPI) renew(w http.ResponseWriter, r *http.Request) error {
 		return errDisabled
 	}
 	now := time.Now()
-	chosen, err := choose(HTTPView(snap, now), req)
+	chosen, err := choose(View(snap, now), req)
 	if err != nil {
 		return err
 	}

@@ -1,4 +1,4 @@
-package skepapi
+package proxyapi
 
 import (
 	"cmp"
@@ -16,9 +16,9 @@ import (
 	"skep/store/object"
 )
 
-// HTTPView returns the state of the proxy as far as the store has it: without counts of requests.
-func HTTPView(s *store.Snapshot, now time.Time) api.HTTPStatus {
-	v := httpViewer{Draft: httproute.Draft{State: s}, now: now, served: map[string][]servedRoute{}, shown: map[string]bool{}}
+// View returns the state of the proxy as far as the store has it: without counts of requests.
+func View(s *store.Snapshot, now time.Time) api.HTTPStatus {
+	v := viewer{Draft: httproute.Draft{State: s}, now: now, served: map[string][]servedRoute{}, shown: map[string]bool{}}
 	v.status = api.HTTPStatus{Nodes: []api.HTTPNode{}, Routes: []api.HTTPRoute{}, Certificates: []api.HTTPCertificate{}}
 	if p, ok := s.Proxies.Get(object.ProxyID); ok {
 		v.addSettings(p)
@@ -41,7 +41,7 @@ func HTTPView(s *store.Snapshot, now time.Time) api.HTTPStatus {
 	return v.status
 }
 
-type httpViewer struct {
+type viewer struct {
 	httproute.Draft
 	now    time.Time
 	status api.HTTPStatus
@@ -59,7 +59,7 @@ type servedRoute struct {
 	service string
 }
 
-func (v *httpViewer) addSettings(p *object.Proxy) {
+func (v *viewer) addSettings(p *object.Proxy) {
 	v.status.Enabled, v.changed = p.Enabled, p.UpdatedAt
 	v.status.Settings = api.HTTPSettings{Email: p.Email, Directory: p.Directory, Constraints: p.Constraints, Trusted: p.Trusted, SelfCheck: !p.NoSelfCheck}
 	v.status.Settings.Balancers = p.Balancers
@@ -78,7 +78,7 @@ func (v *httpViewer) addSettings(p *object.Proxy) {
 	slices.SortStableFunc(v.status.Nodes, func(a, b api.HTTPNode) int { return cmp.Compare(a.Name, b.Name) })
 }
 
-func (v *httpViewer) addService(svc *object.Service) {
+func (v *viewer) addService(svc *object.Service) {
 	backends := backendsOf(v.State, svc)
 	for _, r := range httproute.Routes(v.State, svc) {
 		shown := api.HTTPRoute{
@@ -103,7 +103,7 @@ func (v *httpViewer) addService(svc *object.Service) {
 
 // serve notes a route, and returns its conflict with an older one. Two requests at the same time, or an
 // automatic rollback, can leave one.
-func (v *httpViewer) serve(svc *object.Service, r *httpspec.Route) (conflict error) {
+func (v *viewer) serve(svc *object.Service, r *httpspec.Route) (conflict error) {
 	for _, host := range r.Names() {
 		for _, other := range v.served[host] {
 			conflict = cmp.Or(conflict, r.Beside(other.route, "service "+other.service))
@@ -128,7 +128,7 @@ func backendsOf(s *store.Snapshot, svc *object.Service) (n int) {
 	return n
 }
 
-func (v *httpViewer) certificate(svc *object.Service, r *httpspec.Route, host string) api.HTTPCertificate {
+func (v *viewer) certificate(svc *object.Service, r *httpspec.Route, host string) api.HTTPCertificate {
 	c := api.HTTPCertificate{Host: host, Source: string(r.TLS), Service: svc.Spec.Name}
 	var leaf *x509.Certificate
 	if r.TLS == httpspec.FromSecret {

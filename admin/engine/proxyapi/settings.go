@@ -1,4 +1,4 @@
-package skepapi
+package proxyapi
 
 import (
 	"crypto/x509"
@@ -32,7 +32,7 @@ const (
 )
 
 // enable replies with the status that results.
-func (a *HTTPAPI) enable(w http.ResponseWriter, r *http.Request) error {
+func (a *API) enable(w http.ResponseWriter, r *http.Request) error {
 	change, err := api.Decode[api.HTTPChange](r)
 	if err != nil {
 		return err
@@ -64,7 +64,7 @@ func (a *HTTPAPI) enable(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	status := HTTPView(s, time.Now())
+	status := View(s, time.Now())
 	a.awaitPorts(r.Context(), status.Nodes)
 	return api.Reply(w, status)
 }
@@ -81,7 +81,7 @@ func changedProxy(s *store.Snapshot, c api.HTTPChange) (*object.Proxy, error) {
 	return p, changeAuthority(s, p, c)
 }
 
-func (a *HTTPAPI) disable(w http.ResponseWriter, r *http.Request) error {
+func (a *API) disable(w http.ResponseWriter, r *http.Request) error {
 	err := a.State.Change(r.Context(), func(s *store.Snapshot, tx *store.Tx) error {
 		if p := httproute.Proxy(s); p != nil {
 			p = swarmstate.Clone(p)

@@ -1,4 +1,4 @@
-package skepapi
+package proxyapi
 
 import (
 	"errors"
@@ -45,7 +45,7 @@ func applyOptions(p *object.Proxy, c api.HTTPChange) error {
 // noteAuthorizers sets the error of each route whose forward authentication cannot work. With that feature the proxy
 // asks another route, the authorizer, whether to admit a request. The services of a stack are deployed in any order,
 // so a deploy cannot refuse a route whose authorizer is missing.
-func (v *httpViewer) noteAuthorizers() {
+func (v *viewer) noteAuthorizers() {
 	for i, served := range v.routes {
 		if err := v.checkAuthorizer(served.service, served.route); err != nil && v.status.Routes[i].Error == "" {
 			v.status.Routes[i].Error = err.Error()
@@ -55,7 +55,7 @@ func (v *httpViewer) noteAuthorizers() {
 
 // checkAuthorizer returns an error if the authorizer of r was removed, does not exist, or needs authentication
 // itself.
-func (v *httpViewer) checkAuthorizer(service string, r *httpspec.Route) error {
+func (v *viewer) checkAuthorizer(service string, r *httpspec.Route) error {
 	if r.AuthHost == "" {
 		return nil
 	}

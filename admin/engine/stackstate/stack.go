@@ -1,9 +1,12 @@
-package swarmstate
+// Package stackstate reads a stack from the swarm's state, in the forms that package release works with. That package
+// is also part of the command line, and therefore does not import the store.
+package stackstate
 
 import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/admin/api"
+	"skep/admin/engine/swarmstate"
 	"skep/admin/release"
 	"skep/store"
 	"skep/store/object"
@@ -25,14 +28,14 @@ func Stack(s *store.Snapshot, name string) release.State {
 			continue
 		}
 		shown := o.Service
-		shown.Spec = NameNetworks(s, o.Spec)
+		shown.Spec = swarmstate.NameNetworks(s, o.Spec)
 		if o.PreviousSpec != nil {
-			shown.PreviousSpec = new(NameNetworks(s, *o.PreviousSpec))
+			shown.PreviousSpec = new(swarmstate.NameNetworks(s, *o.PreviousSpec))
 		}
 		state.Services = append(state.Services, shown)
 		for t := range s.Tasks.By(store.ByService, o.ID) {
 			state.Tasks = append(state.Tasks, release.Task{
-				Task: TaskWithReason(s, t), UpToDate: UpToDate(s, t, known), PreDeploy: t.IsPreDeploy(),
+				Task: swarmstate.TaskWithReason(s, t), UpToDate: swarmstate.UpToDate(s, t, known), PreDeploy: t.IsPreDeploy(),
 				Serving: t.Serving, Served: object.ServedOf(t.Status),
 			})
 		}
@@ -78,16 +81,6 @@ func rotated(s *store.Snapshot, history []*object.Release) map[string]bool {
 		}
 	}
 	return ids
-}
-
-// NameNetworks returns a spec whose networks have their names in place of their IDs.
-func NameNetworks(s *store.Snapshot, spec swarm.ServiceSpec) swarm.ServiceSpec {
-	return release.NameNetworks(spec, func(id string) string {
-		if n, ok := s.Networks.Get(id); ok {
-			return n.Spec.Name
-		}
-		return ""
-	})
 }
 
 // StackVariables returns the variables that a stack was last deployed with, or nil. Storing a release deletes the

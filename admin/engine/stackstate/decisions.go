@@ -1,4 +1,4 @@
-package swarmstate
+package stackstate
 
 import (
 	"skep/admin/api"

@@ -1,4 +1,4 @@
-package swarmapi
+package stackapi
 
 import (
 	"context"
@@ -11,7 +11,8 @@ import (
 
 	"skep/admin/api"
 	"skep/admin/engine/pipeline"
-	"skep/admin/engine/swarmstate"
+	"skep/admin/engine/stackstate"
+	"skep/admin/engine/swarmapi"
 	"skep/admin/release"
 	"skep/exec/filetree"
 	"skep/store"
@@ -25,8 +26,8 @@ import (
 // image's VOLUME, and files that travel. docker stack deploy makes a spec without them from the same file, and the
 // service would start empty.
 
-// stackMountsStep refuses a spec that was made anew by another client, if it lacks a mount that Skep has added.
-func stackMountsStep() pipeline.Step {
+// AddedMountsStep refuses a spec that was made anew by another client, if it lacks a mount that Skep has added.
+func AddedMountsStep() pipeline.Step {
 	return pipeline.Step{For: pipeline.Request, Check: func(_ context.Context, c *pipeline.Change) error {
 		if c.Old == nil {
 			return nil
@@ -54,15 +55,15 @@ func guardMounts(s *store.Snapshot, old *object.Service, spec swarm.ServiceSpec)
 
 // hasMarks reports whether a spec has a label that only Skep's translation of a Compose file sets.
 func hasMarks(spec swarm.ServiceSpec) bool {
-	inner := containerOf(spec).Labels
+	inner := swarmapi.ContainerOf(spec).Labels
 	marks := []string{spec.Labels[labelspec.Compose], spec.Labels[labelspec.SharedWith], inner[labelspec.Files], inner[labelspec.Versions]}
 	return slices.ContainsFunc(marks, func(value string) bool { return value != "" })
 }
 
 // lostMounts describes the mounts that Skep has added to old, and that spec lacks.
 func lostMounts(s *store.Snapshot, old, spec swarm.ServiceSpec) (lost []string) {
-	decided := swarmstate.Decisions(s, old.Labels[api.StackLabel]).Mounts
-	for _, m := range containerOf(old).Mounts {
+	decided := stackstate.Decisions(s, old.Labels[api.StackLabel]).Mounts
+	for _, m := range swarmapi.ContainerOf(old).Mounts {
 		v := volumes.Named(s, m.Source)
 		ofFolder := v != nil && (v.Labels[labelspec.Folder] != "" || v.Labels[labelspec.File] != "")
 		wasAnonymous := m.Type == mount.TypeVolume && strings.HasPrefix(m.Source, old.Name+"_anon")
@@ -71,12 +72,12 @@ func lostMounts(s *store.Snapshot, old, spec swarm.ServiceSpec) (lost []string) 
 			lost = append(lost, "its data at "+m.Target)
 		}
 	}
-	targets, _ := labelspec.List(containerOf(old).Labels[labelspec.Files]) // the swarm has checked it
+	targets, _ := labelspec.List(swarmapi.ContainerOf(old).Labels[labelspec.Files]) // the swarm has checked it
 	for _, target := range targets {
 		isPart := func(ref *swarm.SecretReference) bool {
 			return ref.File != nil && ref.File.Name == filetree.PartTarget(target, 0)
 		}
-		if !slices.ContainsFunc(containerOf(spec).Secrets, isPart) {
+		if !slices.ContainsFunc(swarmapi.ContainerOf(spec).Secrets, isPart) {
 			lost = append(lost, "its files at "+target)
 		}
 	}

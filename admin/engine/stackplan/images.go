@@ -1,4 +1,4 @@
-package swarmapi
+package stackplan
 
 import (
 	"cmp"
@@ -14,6 +14,8 @@ import (
 
 	"skep/admin/api"
 	"skep/admin/engine/httpapi"
+	"skep/admin/engine/swarmapi"
+	"skep/admin/engine/swarmstate"
 	"skep/admin/release"
 	"skep/store/errkind"
 	"skep/store/labelspec"
@@ -36,7 +38,7 @@ type pinResult struct {
 }
 
 // pinAll gives each spec the digest of its image.
-func (p *stackPlanner) pinAll(ctx context.Context, specs []swarm.ServiceSpec, req api.ReleaseRequest) error {
+func (p *planner) pinAll(ctx context.Context, specs []swarm.ServiceSpec, req api.ReleaseRequest) error {
 	results := make([]pinResult, len(specs))
 	var g errgroup.Group
 	g.SetLimit(maxPins)
@@ -61,25 +63,25 @@ func (p *stackPlanner) pinAll(ctx context.Context, specs []swarm.ServiceSpec, re
 
 // movedTag returns the note for a service that gets another image under the same name, or "". Nothing in the file
 // shows such a change, and it may upgrade a database.
-func (p *stackPlanner) movedTag(spec *swarm.ServiceSpec, req api.ReleaseRequest) string {
+func (p *planner) movedTag(spec *swarm.ServiceSpec, req api.ReleaseRequest) string {
 	old := p.existing(spec.Name)
 	if old == nil {
 		return ""
 	}
-	was, is := splitImage(&old.Spec), splitImage(spec)
+	was, is := swarmapi.SplitImage(&old.Spec), swarmapi.SplitImage(spec)
 	named := spec.Labels[api.ImageLabel]
-	arePinned := was.digest != "" && is.digest != ""
-	hasMoved := arePinned && was.tag == is.tag && was.digest != is.digest
+	arePinned := was.Digest != "" && is.Digest != ""
+	hasMoved := arePinned && was.Tag == is.Tag && was.Digest != is.Digest
 	isChosen := slices.Contains(req.Built, named) || strings.Contains(named, "@")
 	if !hasMoved || isChosen {
 		return ""
 	}
-	return fmt.Sprintf("%s: the tag %s has moved from %.12s to %.12s (pull_policy: missing would keep the image)", spec.Name, is.tag, was.digest.Encoded(), is.digest.Encoded())
+	return fmt.Sprintf("%s: the tag %s has moved from %.12s to %.12s (pull_policy: missing would keep the image)", spec.Name, is.Tag, was.Digest.Encoded(), is.Digest.Encoded())
 }
 
 // pin gives one spec the digest of its image, unless --resolve-image says to skip the lookup. The label
 // [labelspec.UnconfirmedImage] records that the registry could not confirm the digest.
-func (p *stackPlanner) pin(ctx context.Context, spec *swarm.ServiceSpec, req api.ReleaseRequest) (result pinResult, _ error) {
+func (p *planner) pin(ctx context.Context, spec *swarm.ServiceSpec, req api.ReleaseRequest) (result pinResult, _ error) {
 	c := spec.TaskTemplate.ContainerSpec
 	if c == nil {
 		return result, httpapi.Invalid("service %.200s: ContainerSpec is missing", spec.Name)
@@ -92,35 +94,26 @@ func (p *stackPlanner) pin(ctx context.Context, spec *swarm.ServiceSpec, req api
 	if release.KeepsImage(req, live, spec) {
 		// There is no lookup, so the image is marked as unconfirmed only if the service runs it with that mark.
 		delete(spec.Labels, labelspec.UnconfirmedImage)
-		if live != nil && splitImage(live) == splitImage(spec) && live.Labels[labelspec.UnconfirmedImage] != "" {
+		if live != nil && swarmapi.SplitImage(live) == swarmapi.SplitImage(spec) && live.Labels[labelspec.UnconfirmedImage] != "" {
 			spec.Labels[labelspec.UnconfirmedImage] = live.Labels[labelspec.UnconfirmedImage]
 		}
 		return result, nil
 	}
-	fillSpec(spec)
-	pinner := p.api.pinner(p.state, old, spec, req.Logins.For(c.Image))
-	if id := req.BuiltIDs[spec.Labels[api.ImageLabel]]; id != "" {
-		result.warnings = pinner.pinBuilt(ctx, id)
-	} else {
-		result.warnings = pinner.pin(ctx)
-	}
-	pinner.mark(ctx)
+	swarmapi.FillSpec(spec)
+	pinned := p.api.Services.PinImage(ctx, p.state, old, spec, req.Logins.For(c.Image), req.BuiltIDs[spec.Labels[api.ImageLabel]])
+	result.warnings = pinned.Warnings
 	// With pull_policy: missing, any image that a node has under the name will do.
-	takesAny := slices.Contains(req.KeepImages, spec.Name) && !pinner.isUnknown
-	if pinner.isUnresolved && !takesAny {
-		result.withheld = fmt.Sprintf("%s might not get the newest %s, because its registry has not resolved the tag: %s", spec.Name, pinner.name.tag, pinner.cause)
+	takesAny := slices.Contains(req.KeepImages, spec.Name) && !pinned.IsUnknown
+	if pinned.IsUnresolved && !takesAny {
+		result.withheld = fmt.Sprintf("%s might not get the newest %s, because its registry has not resolved the tag: %s", spec.Name, pinned.Tag, pinned.Cause)
 	}
-	// If the client sends the steps itself, the handler of its request needs the result of this lookup.
-	if pinner.taken != nil {
-		p.api.lookups.add(pinner.name.tag, *pinner.taken)
-	}
-	hasOtherImage := old != nil && splitImage(live).tag != pinner.name.tag
+	hasOtherImage := old != nil && swarmapi.SplitImage(live).Tag != pinned.Tag
 	// An image that cannot be looked up is only a warning, unless running tasks would be stopped for it.
-	risksOutage := pinner.isUnknown && hasOtherImage && stopsFirst(spec) && p.state.CountTasks(old.ID).Running != 0
+	risksOutage := pinned.IsUnknown && hasOtherImage && stopsFirst(spec) && p.state.CountTasks(old.ID).Running != 0
 	if !risksOutage {
 		return result, nil
 	}
-	why := fmt.Sprintf("service %s: its running tasks would be stopped to switch to the image %s, which was not found on any node or in a registry", spec.Name, pinner.name.tag)
+	why := fmt.Sprintf("service %s: its running tasks would be stopped to switch to the image %s, which was not found on any node or in a registry", spec.Name, pinned.Tag)
 	// A preview only warns, because the real deploy may build the image first, or bring a login for its registry.
 	if isPreview := len(req.Services) == 0; isPreview {
 		result.warnings = append(result.warnings, why)
@@ -137,18 +130,18 @@ func (a *API) FindImages(ctx context.Context, plan CheckedPlan) error {
 	var g errgroup.Group
 	g.SetLimit(maxPins)
 	for _, step := range plan.Release.Steps {
-		if step.Spec == nil || step.Skips || splitImage(step.Spec).digest == "" {
+		if step.Spec == nil || step.Skips || swarmapi.SplitImage(step.Spec).Digest == "" {
 			continue
 		}
 		auth, image := step.Auth, step.Spec.TaskTemplate.ContainerSpec.Image
-		if live, ok := exactlyNamed(plan.State.Services, step.Name); ok {
-			if splitImage(&live.Spec).digest == splitImage(step.Spec).digest {
+		if live, ok := swarmstate.ExactlyNamed(plan.State.Services, step.Name); ok {
+			if swarmapi.SplitImage(&live.Spec).Digest == swarmapi.SplitImage(step.Spec).Digest {
 				continue // the service has this image already
 			}
 			auth = cmp.Or(auth, live.Auth)
 		}
 		g.Go(func() error {
-			if _, err := a.ResolveImage(ctx, image, auth); err != nil {
+			if _, err := a.Services.ResolveImage(ctx, image, auth); err != nil {
 				return errkind.Errorf(errdefs.ErrFailedPrecondition, "service %s: no reachable node has its image %s. Start the node that has it, "+
 					"load the image, or choose another release. The registry lookup also failed: %v", step.Name, image, err)
 			}

@@ -1,4 +1,4 @@
-package skepapi
+package proxyapi
 
 import (
 	"cmp"
@@ -42,7 +42,7 @@ const (
 )
 
 // addDNS stores a provider, if a test record that is set through it appears on the zone's name servers.
-func (a *HTTPAPI) addDNS(w http.ResponseWriter, r *http.Request) error {
+func (a *API) addDNS(w http.ResponseWriter, r *http.Request) error {
 	req, err := api.Decode[api.NewDNSProvider](r)
 	if err != nil {
 		return err
@@ -76,7 +76,7 @@ func (a *HTTPAPI) addDNS(w http.ResponseWriter, r *http.Request) error {
 	return api.Reply(w, api.DNSProvider{Zone: provider.Zone, Kind: provider.Kind, Options: provider.Options})
 }
 
-func (a *HTTPAPI) removeDNS(w http.ResponseWriter, r *http.Request) error {
+func (a *API) removeDNS(w http.ResponseWriter, r *http.Request) error {
 	req, err := api.Decode[api.DNSProvider](r)
 	if err != nil {
 		return err
@@ -121,7 +121,7 @@ func replaceProvider(s *store.Snapshot, tx *store.Tx, zone string, next *object.
 
 // try runs the trial of a provider: it sets a TXT record as the leader would, waits until the name servers have it,
 // and removes it again, even if the wait fails.
-func (a *HTTPAPI) try(ctx context.Context, zone object.DNSProvider, timeout time.Duration) error {
+func (a *API) try(ctx context.Context, zone object.DNSProvider, timeout time.Duration) error {
 	provider, err := a.provider(ctx, zone)
 	if err != nil {
 		return err
@@ -150,7 +150,7 @@ func (a *HTTPAPI) try(ctx context.Context, zone object.DNSProvider, timeout time
 
 // provider returns the client for a provider's DNS service. A provider of the kind Command runs as a job of the
 // swarm.
-func (a *HTTPAPI) provider(ctx context.Context, zone object.DNSProvider) (dns01.Provider, error) {
+func (a *API) provider(ctx context.Context, zone object.DNSProvider) (dns01.Provider, error) {
 	credentials := zone.Credentials[dns01.CredentialFile]
 	if zone.Kind != dns01.Command {
 		return dns01.New(zone.Kind, zone.Zone, zone.Options[dns01.OptionServer], credentials)
@@ -165,7 +165,7 @@ func (a *HTTPAPI) provider(ctx context.Context, zone object.DNSProvider) (dns01.
 // trialRecord returns the name of the TXT record for the trial. It is named like those that the leader sets, because
 // the provider's credentials may allow no others. With the option "for", a provider also validates domains outside
 // its zone, whose challenge records are aliases (CNAMEs) into the zone. The trial then follows the first such domain.
-func (a *HTTPAPI) trialRecord(ctx context.Context, zone object.DNSProvider) (string, error) {
+func (a *API) trialRecord(ctx context.Context, zone object.DNSProvider) (string, error) {
 	domain, _, _ := strings.Cut(zone.Options[httproute.OptionFor], ",")
 	name, err := a.DNS.Follow(ctx, dns01.RecordOf(cmp.Or(domain, zone.Zone)))
 	switch {
