@@ -6,8 +6,9 @@
 // release ([object.Release]), with one step for each service.
 //
 // [Plan] computes the steps. It is a pure function of the last release, the wanted services and a snapshot of the stack
-// ([State]). A [Runner] sends each step as a request to Docker's API, so all the usual checks of a service apply, and
-// then watches the tasks until the release has an outcome. The leader runs the releases that the swarm stores.
+// ([State]). A [Runner] sends each step when it is due, and then watches the tasks until the release has an outcome.
+// The leader runs the releases that the swarm stores. To send a step, it takes the step through the pipeline that every
+// change of a service passes, so all the usual checks apply (admin/engine/stackapi/send.go).
 //
 // A runner keeps nothing important in memory: the release records which steps were sent, so a new leader can continue
 // it. Each step is sent once, so a release never undoes a rollback or a change that came after it.
