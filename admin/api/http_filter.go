@@ -38,7 +38,7 @@ func (f *HTTPFilter) Match(service string, at time.Time, status int, took time.D
 	return ofService && inPeriod && slowEnough && (len(f.Statuses) == 0 || slices.ContainsFunc(f.Statuses, hasStatus))
 }
 
-// Params returns f as query parameters, with names and values alternating. Nodes of format level 3 ignore them.
+// Params returns f as query parameters, with names and values alternating.
 func (f *HTTPFilter) Params() []string {
 	return []string{
 		"service", f.Service, "status", strings.Join(f.Statuses, ","), "slow", f.Slow.String(),

@@ -56,7 +56,7 @@ type MigrateSurvey struct {
 
 // SurveyedCopy is the copy of a volume of Docker's.
 type SurveyedCopy struct {
-	// Origin is the ID of the machine in Docker's swarm that it came from. Earlier versions did not record it.
+	// Origin is the ID of the machine in Docker's swarm that it came from. It is empty if the copy's record has none.
 	Name, Origin string
 	// Placed is set if it has become a volume, so that only its records are left.
 	Placed bool

@@ -96,7 +96,7 @@ type RollbackRequest struct {
 type ReleaseReply struct {
 	Steps           []StackStep
 	Notes, Warnings []string
-	// Withheld is that of [object.Release], which a swarm below format level 6 cannot store.
+	// Withheld is that of [object.Release].
 	Withheld []string `json:",omitempty"`
 	// Number is that of the release, which the leader carries out unless Run is set. It is 0 if the
 	// swarm does not store the release, and NotStored then says why.

@@ -42,8 +42,7 @@ type NewUser struct {
 
 // AccessRequest asks that all nodes serve the users whom the swarm signs. Certificates and keys are in PEM.
 type AccessRequest struct {
-	// Create lets the swarm store the other fields, and raise its format level for that. Without it
-	// nothing changes.
+	// Create lets the swarm store the other fields. Without it nothing changes.
 	Create bool
 	// ServerCA, ClientCAs and Port count only if the swarm has none yet.
 	ServerCA  string
@@ -158,7 +157,7 @@ func WithCertificate(list []UserCertificate, c UserCertificate) []UserCertificat
 	if i < 0 {
 		return append(list, c)
 	}
-	list[i].Exec = list[i].Exec || c.Exec // earlier versions do not list it
+	list[i].Exec = list[i].Exec || c.Exec // a stored entry may not record it
 	if c.LastUse.After(list[i].LastUse) {
 		list[i].LastUse = c.LastUse
 	}

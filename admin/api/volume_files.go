@@ -42,6 +42,5 @@ type HostPathsRequest struct{ Paths []string }
 type HostPaths struct {
 	Existing []string
 	// Files are those of them that are no directories, and Empty the directories with nothing in them.
-	// Earlier versions name neither.
 	Files, Empty []string `json:",omitzero"`
 }

@@ -34,7 +34,7 @@ type Promotion struct {
 	Volume, Node, NodeID string
 	// Taken is zero unless the data is a copy of the volume.
 	Taken time.Time `json:",omitzero"`
-	// Data is the chosen piece, and Others are those that are passed over. Older versions of Skep send neither.
+	// Data is the chosen piece, and Others are those that are passed over.
 	Data   *Piece  `json:",omitzero"`
 	Others []Piece `json:",omitzero"`
 	// Stays is set if the data is that of the home, whose tasks go on running.

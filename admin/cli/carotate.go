@@ -60,7 +60,7 @@ func reportAwaitedNodes(ctx context.Context, docker command.Cli) {
 	}
 }
 
-// describeWait returns "" after an error: the command reports its own, and an older release has no /skep/swarm.
+// describeWait returns "" after an error: the command reports its own, and a Docker server has no /skep/swarm.
 func describeWait(ctx context.Context, c client.APIClient) string {
 	reply, err := c.SwarmInspect(ctx, client.SwarmInspectOptions{})
 	if err != nil {

@@ -14,8 +14,8 @@ import (
 	"skep/store/object"
 )
 
-// ownVersion returns the version of Skep on a node. The first releases have it in place of Docker's, so a Docker server
-// gives its own version. It is empty if the server does not respond.
+// ownVersion returns the version of Skep on a node. A server that lists no such component gives its main version: that
+// is Docker, or a Skep that is too old. It is empty if the server does not respond.
 func ownVersion(ctx context.Context, c client.APIClient) string {
 	v, _ := c.ServerVersion(ctx, client.ServerVersionOptions{}) // the next request reports a node that is away
 	for _, part := range v.Components {

@@ -200,7 +200,7 @@ func TestPinning_FollowsTheManagers(t *testing.T) {
 	r.wantManager(r.second, false)
 	r.wantManager(r.third, true)
 
-	r.third.key = "" // as a manager of release 1.1.0 reports
+	r.third.key = "" // a manager that has no machine key
 	manage("old", r.first, r.third)
 	r.want("config ls -q", "n1\n", "")
 	r.wantManager(r.second, true)

@@ -59,7 +59,7 @@ func statusCommand(docker command.Cli) *cobra.Command {
 				return err
 			}
 			v.ports = v.findPorts(cmd.Context(), docker.Client())
-			_ = apiclient.Get(cmd.Context(), docker.Client(), api.DeletionsPath, &v.deleted) // a locked or older node has no such route
+			_ = apiclient.Get(cmd.Context(), docker.Client(), api.DeletionsPath, &v.deleted) // a locked node has no such route
 			if err = show(v, docker.Out()); err != nil {
 				return err
 			}

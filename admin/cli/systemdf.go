@@ -22,7 +22,7 @@ func addWholeDisk(cmd *cobra.Command, docker command.Cli) {
 			return err
 		}
 		var disks []api.DiskUsage
-		_ = apiclient.Get(cmd.Context(), docker.Client(), api.DiskUsagePath, &disks) // Docker and earlier versions lack the route
+		_ = apiclient.Get(cmd.Context(), docker.Client(), api.DiskUsagePath, &disks) // a Docker server has no such route
 		return printDisks(docker.Out(), disks)
 	}
 }

@@ -35,7 +35,7 @@ type Config struct {
 	OS         OS
 	Log        Log
 	Proxy      Proxy
-	// History is nil unless the file has the key, which older versions reject. See [Config.KeepsHistory].
+	// History is nil unless the file has the key. See [Config.KeepsHistory].
 	History *bool
 	// Authorities sign the certificates of servers, besides those of the system.
 	Authorities []Material

@@ -74,8 +74,8 @@ func findPaths(in Input) (list []*Path) {
 	return list
 }
 
-// recall returns what a mount has been so far. What runs outranks what is stored: a rollback or an older client
-// changes services without deciding anything, and a stack below format level 6 stores nothing.
+// recall returns what a mount has been so far. What runs outranks what is stored: a rollback or Docker's client changes
+// services without deciding anything, and a stack may have no stored decisions at all.
 func (m *Path) recall(s *Swarm) object.MountDecision {
 	d := object.MountDecision{Service: s.NameOf(m.Service), Target: m.Target, Source: m.Key, Data: m.running.Source}
 	stored := s.stored(func(o object.MountDecision) bool { return o.Service == d.Service && o.Target == d.Target })

@@ -32,7 +32,7 @@ type Load struct {
 	CPUPercent int
 	// MemoryBytes leaves out the caches that the kernel can free.
 	MemoryBytes uint64
-	// Disk is the fullest of the file systems with the node's data. Version 1.0.0 reports none.
+	// Disk is the fullest of the file systems with the node's data.
 	Disk DiskLoad `json:",omitzero"`
 }
 

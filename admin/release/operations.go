@@ -203,8 +203,8 @@ func (s State) undoneBy(last *object.Release, live *swarm.Service, spec *swarm.S
 	for _, name := range slices.Sorted(maps.Keys(present.secrets)) {
 		nextID, stays := next.secrets[name]
 		getsOtherData := stays && nextID != present.secrets[name]
-		// With an older manager, "secret update" changes only the services, so the release still has the previous
-		// version of the secret.
+		// A "secret update" may be missing from a stored history. The release then still has the previous version of
+		// the secret.
 		isAhead := last.Outcome == object.Succeeded && present.secrets[name] != deployed.secrets[name] && !s.Rotated[deployed.secrets[name]]
 		isRotated := s.Rotated[present.secrets[name]] || isAhead
 		if getsOtherData && isRotated {

@@ -23,7 +23,7 @@ func (p *planner) withSafeUpdates(spec swarm.ServiceSpec) swarm.ServiceSpec {
 	if live == nil || exposed == "" || live.Spec.Labels[labelspec.Expose] != "" {
 		return p.withUpdateDefaults(spec)
 	}
-	// Older versions of Skep did not set this label. It matters only to new tasks, so it is added only if the service
+	// A stored service may not have this label. It matters only to new tasks, so it is added only if the service
 	// changes anyway.
 	delete(spec.Labels, labelspec.Expose)
 	spec = p.withUpdateDefaults(spec)
@@ -78,7 +78,7 @@ func KeepSafeUpdates(last *object.Release, now State, spec *swarm.ServiceSpec) {
 }
 
 // keepsDefaults reports whether a service has had the defaults until now, and so keeps them even if it is no longer a
-// web service. A service that lost them under an older version of Skep does not get them back.
+// web service. A service that has already lost them does not get them back.
 func (s State) keepsDefaults(spec *swarm.ServiceSpec) bool {
 	live := s.Service(spec.Name)
 	if live == nil || live.Spec.UpdateConfig == nil {
@@ -99,7 +99,7 @@ func (s State) updateDefaults(last *object.Release, service string) (_ object.Up
 		return object.UpdateDefaults{}, false
 	}
 	if released := specIn(last, service); released != nil && live.Spec.UpdateConfig == nil {
-		return settingsOf(released), true // another client has dropped them under an older manager
+		return settingsOf(released), true // another client has dropped them, and no release records that
 	}
 	return settingsOf(&live.Spec), true
 }

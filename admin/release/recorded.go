@@ -17,8 +17,8 @@ import (
 // records each such change of code as a release ([Record]). A recorded release has no steps to send, but gets an
 // outcome like any other.
 //
-// Some changes are not recorded, because the stack had no history yet or the manager ran an older version. They are
-// added to the history just before the next release, as a snapshot of the running services ([AsFound]).
+// Some changes are not recorded, for example because the stack had no history yet. They are added to the history just
+// before the next release, as a snapshot of the running services ([AsFound]).
 //
 // A release is an entry in a stack's history of deploys. A service's "code" is its spec apart from its [operations]:
 // replicas, maintenance pages and secret versions.

@@ -16,7 +16,7 @@ type Ignore struct {
 	// Files has a directory's file before those of the directories in it.
 	Files []IgnoreFile
 	// Tracked has a bit for each file of the version, in the order of their paths, because a tar's header has no space
-	// for a list. It is empty if the folder is in no repository, or an earlier client has sent it.
+	// for a list. It is empty if the folder is in no repository, and a stored version may not have it.
 	Tracked []byte `json:",omitzero"`
 	// Deleted are files of the volume that git's history has, and the version lacks.
 	Deleted []string `json:",omitzero"`

@@ -61,7 +61,8 @@ type Change struct {
 	// Unversioned are the files that deploys have put into a directory such as vendor, if the next version has that
 	// directory and the last one lacked it. It is empty if only ignored files change: these then complete the last version.
 	Unversioned []string `json:"-"`
-	// Guarded is always set. A node of version 1.1.0 lacks it: it removes files that may be data, and leaves out vendor.
+	// Guarded is always set. Without it, a client of 1.2.0 assumes that the node cannot merge safely, and withholds
+	// changes.
 	Guarded bool `json:",omitzero"`
 }
 

@@ -70,18 +70,18 @@ type Question struct {
 	// Files asks for these files alone, of a volume that is too large to have a version. Those with
 	// the same size are read.
 	Files []File `json:",omitzero"`
-	// Since asks that a volume which earlier versions of Skep have filled counts as given Version,
+	// Since asks that a volume which was filled without a record counts as given Version,
 	// provided that it has exactly those files, and none has changed after this time.
 	Since time.Time `json:",omitzero"`
 	// Merge asks what Version would change in the volume. Manifest lists its files, as gzipped JSON. It may be
-	// empty if a task with that version has started on the node. Both need format level 6.
+	// empty if a task with that version has started on the node.
 	Merge    bool   `json:",omitzero"`
 	Manifest []byte `json:",omitzero"`
 	// Record asks that a volume without a version counts as given Version, provided that the merge has no edits.
 	// Files that have changed after Since count as written by tasks.
 	Record bool `json:",omitzero"`
 	// Taken makes Record apply to a copy of a node's folder even if the merge has edits. The files that differ then
-	// count as changed by tasks. A node of version 1.1.0 ignores it.
+	// count as changed by tasks.
 	Taken bool `json:",omitzero"`
 }
 

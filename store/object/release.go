@@ -91,7 +91,7 @@ type ReleaseStep struct {
 	// next. With them a new leader knows whether the step has arrived.
 	Before string
 	Run    uint64
-	// Skips changes a job without running it. Done is set only by version 1.0.0, and is not read.
+	// Skips changes a job without running it. Done is unused, but stored releases may have it, and decoding is strict.
 	Skips bool
 	Done  string
 	// Bystander is set for a service that has no part in the outcome.

@@ -11,9 +11,9 @@ import (
 	"skep/store/object"
 )
 
-// Tasks lists tasks, each with a typed reason for its state, so that callers need not parse error messages. Docker
-// and earlier versions of Skep lack the route for that. For them, Tasks uses Docker's list of tasks, and derives the
-// reason from the text of each task's status.
+// Tasks lists tasks, each with a typed reason for its state, so that callers need not parse error messages. A Docker
+// server has no route for that, so there Tasks uses Docker's list of tasks, and derives the reason from the text of
+// each task's status.
 func Tasks(ctx context.Context, c client.APIClient, filters client.Filters) (tasks []api.Task, err error) {
 	var encoded []byte
 	if len(filters) > 0 {

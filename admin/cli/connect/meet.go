@@ -22,7 +22,7 @@ type Machine struct {
 	Host string
 	// Client connects only to the machine that responded first. The caller closes it.
 	Client client.APIClient
-	// Fingerprint identifies the machine's key. It is empty over ssh, and for a node of release 1.1.0 or earlier.
+	// Fingerprint identifies the machine's key. It is empty over ssh, or if the server presents no such key.
 	Fingerprint string
 	// Changed is set if the context knew another machine at this address.
 	Changed bool
@@ -86,7 +86,8 @@ func (s *Swarm) Record(m *Machine, swarmID string, isManager bool) error {
 		return fmt.Errorf("store the keys of context %s: %w", s.name, err)
 	}
 	info := s.ask(ctx, m.node).info
-	// A context of an earlier release has a swarm and no ID. It keeps its host when a further manager joins.
+	// A context may have a swarm but no ID, if none of its managers has confirmed one yet. It keeps its host when a
+	// further manager joins.
 	isOnlyManager := isManager && len(info.RemoteManagers) <= 1
 	added := knownMachine{Host: m.Host, NodeID: info.NodeID, Key: m.key, Manager: isManager}
 	err := s.update(func(r record) record {

@@ -17,7 +17,7 @@ import (
 type record struct {
 	// ID is the swarm's ID, and Host was the context's host when a manager last confirmed it.
 	ID, Host string
-	// Learned has the addresses that a manager last reported. They are stored in a field that older clients read.
+	// Learned has the addresses that a manager last reported. They are stored separately, in learnedField.
 	Learned []string `json:"-"`
 
 	// The remaining fields are empty until a machine is added to the context.

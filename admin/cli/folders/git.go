@@ -84,7 +84,7 @@ func (v *volume) gitFacts() *filetree.Ignore {
 const maxDeleted = 500_000
 
 // noteDeleted adds to the version those of some files that a commit has deleted, and reports whether there are any. The
-// deploy that has sent them may not have said that git tracked them: it came before their commit, or from an earlier client.
+// deploy that has sent them may not have said that git tracked them: for example, it came before their commit.
 func (v *volume) noteDeleted(ctx context.Context, files []string) bool {
 	if len(files) == 0 {
 		return false

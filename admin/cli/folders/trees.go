@@ -114,7 +114,7 @@ func noteIgnored(m *mounts.Path, a archive, ignored filetree.Matcher) {
 }
 
 // differsOnlyByUmask reports whether files have a sum with the usual umask, or with the modes that they have here, as
-// earlier versions of Skep sent them.
+// in a version that was uploaded before 1.2.0.
 func (t treePacker) differsOnlyByUmask(asHere archive, sum string) bool {
 	return t.umask != usualUmask && slices.ContainsFunc([]umask{usualUmask, t.umask}, func(other umask) bool {
 		got, err := t.umask.as(other, asHere).sum(t.project)

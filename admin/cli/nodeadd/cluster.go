@@ -114,7 +114,7 @@ func (c *cluster) find(ctx context.Context, machines []*machine) error {
 				return c.use(ctx, host, manager)
 			}
 		}
-		// A context from an older release or from "skep credentials" has no ID. Any host that is silent may hold its swarm.
+		// A context may have no ID, such as one from "skep credentials". Any host that is silent may hold its swarm.
 		mayHaveSwarm = mayHaveSwarm || info.LocalNodeState != swarm.LocalNodeStateInactive
 		reasons = append(reasons, host+": "+remoteMessage(err))
 	}

@@ -28,7 +28,8 @@ type facts struct {
 	ports map[string]string
 	// unfit and faults say why it cannot be a node, according to the survey and to Skep on it.
 	unfit, faults []string
-	// fingerprint identifies its machine key. It is empty for a node before 1.2, and over ssh, which checks the host key instead.
+	// fingerprint identifies its machine key. It is empty if the server presents none, and over ssh, which checks the
+	// host key instead.
 	fingerprint string
 	overSSH     bool
 	// hasNewIdentity is set if the context knew another machine at this address.

@@ -12,8 +12,8 @@ import (
 	"github.com/libp2p/go-yamux/v5"
 )
 
-// A client starts each login with offer. Docker and older releases of Skep pass it on to the API, which responds as to any
-// ping, and the login then serves as one connection. A release that multiplexes responds with acceptance instead.
+// A client starts each login with offer. A Docker server passes it on to the API, which responds as to any
+// ping, and the login then serves as one connection. Skep responds with acceptance instead.
 // Both texts are a format.
 const (
 	offer      = "HEAD /_ping HTTP/1.1\r\nSkep-Multiplex: yamux\r\nHost: localhost\r\n\r\n"

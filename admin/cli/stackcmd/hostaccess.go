@@ -12,7 +12,7 @@ import (
 )
 
 // hostAccessWarnings returns a warning for each label that gives a deployed service access to the host that it did not
-// have before. The file need not have changed: an older version of Skep may have deployed it without those labels.
+// have before. The file need not have changed: the running service may have been deployed from it without those labels.
 func (p *prepared) hostAccessWarnings(running map[string]swarm.ServiceSpec) (list []string) {
 	for _, s := range p.Config.Services {
 		deployed := running[p.Name+"_"+s.Name].TaskTemplate.ContainerSpec

@@ -45,7 +45,7 @@ const variablesText = (variables = {}) => Object.entries(variables).map(([name, 
 customElements.define('skep-deploy', class extends View {
   paths = [];
 
-  // start shows the file that the stack keeps, unless the user has typed another. An older node has none.
+  // start shows the file that the stack keeps, unless the user has typed another.
   async start() {
     const file = await call('GET', stackPath(this.stack || '-', 'file')).catch(() => null);
     if (!file || (!this.stack && !file.NotKept)) return;
@@ -66,7 +66,7 @@ customElements.define('skep-deploy', class extends View {
     const given = Object.fromEntries(parseVariables(variables).pairs);
     if (name !== this.stack || !this.file) return [];
     const words = new Set([...compose.match(/\w+/g) ?? [], 'COMPOSE_PROFILES']);
-    // A swarm of a lower format level keeps the file without a word of its variables.
+    // A stored file may have no record of its variables.
     const { Compose, Variables, Missing = Variables ? [] : withoutDefault(Compose) } = this.file;
     return Missing.filter((variable) => !Object.hasOwn(given, variable) && words.has(variable));
   }

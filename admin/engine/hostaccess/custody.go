@@ -39,7 +39,7 @@ func reachesHost(s *store.Snapshot, spec swarm.ServiceSpec) bool {
 }
 
 // MarkMounted reserves for admins the secrets and configs of each spec that has access to the host. Pass the spec
-// that the transaction replaces or removes, too, because an earlier version of Skep may have stored it without marks.
+// that the transaction replaces or removes, too, because its secrets and configs may have been stored without marks.
 func MarkMounted(tx *store.Tx, specs ...swarm.ServiceSpec) {
 	for _, spec := range specs {
 		c := spec.TaskTemplate.ContainerSpec
@@ -134,7 +134,7 @@ func AllowChange(ctx context.Context, s *store.Snapshot, kind, id string, a swar
 	if admin.Caller(ctx).Role >= admin.Admin {
 		return nil
 	}
-	// An earlier version has left no marks, so the present uses count, too.
+	// A stored object may have no marks although it needs them, so the present uses count, too.
 	uses := custody.UsesIn(s)
 	ofSwarm := slices.ContainsFunc(uses[id], func(u custody.Use) bool { return u.Service == nil }) // such as a backup target
 	ofHost := slices.ContainsFunc(uses.Services(id, custody.Mount), func(svc *object.Service) bool { return reachesHost(s, svc.Spec) })
@@ -158,7 +158,7 @@ func CheckNewTarget(s *store.Snapshot, name, stack string) error {
 		return httpapi.Invalid("cannot use secret %s as a backup target: an operator created it or added it to a service, and therefore might know its password, "+
 			"which would decrypt the swarm's keys. Create a new secret with a different password", name)
 	}
-	// An earlier version has left no marks, so the services that mount it now count, too.
+	// A stored secret may have no marks although it needs them, so the services that mount it now count, too.
 	for _, svc := range custody.UsesIn(s).Services(secret.ID, custody.Mount) {
 		sameStack := stack != "" && svc.Spec.Labels[volumes.StackLabel] == stack
 		mayBeOperators := !sameStack && !reachesHost(s, svc.Spec)

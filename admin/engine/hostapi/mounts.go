@@ -43,8 +43,8 @@ func CheckMounts(all []mount.Mount) error {
 	return nil
 }
 
-// CheckTmpfs refuses the options of a tmpfs that Docker refuses. Those that before has are let through: an earlier
-// version has accepted them, and the service must remain changeable. Its nodes leave them out.
+// CheckTmpfs refuses the options of a tmpfs that Docker refuses. Those that before has are let through: a stored
+// service may have them, and must remain changeable. Its nodes leave them out.
 func CheckTmpfs(h, before *container.HostConfig) error {
 	refused, accepted := labelspec.TmpfsErrors(h.Tmpfs, h.Mounts), labelspec.TmpfsErrors(before.Tmpfs, before.Mounts)
 	for _, key := range slices.Sorted(maps.Keys(refused)) {

@@ -46,7 +46,7 @@ type ContainerInfo struct {
 	State    container.ContainerState
 	Labels   map[string]string
 	Use      Use
-	// Image and Command are empty from older versions.
+	// Image and Command are as "docker ps" shows them.
 	Image, Command string
 }
 
@@ -87,7 +87,7 @@ func (p *API) nodeRoutes() []admin.Route {
 
 // serveInventory replies with the inventory. With the parameter container it has only the
 // containers that have that name or prefix of their ID. The parameter task, which may be repeated,
-// does the same for the containers of tasks alone; older versions ignore it.
+// does the same for the containers of tasks alone.
 func (p *API) serveInventory(w http.ResponseWriter, r *http.Request) (err error) {
 	inv := Inventory{LocalExecOnly: p.cfg.LocalExecOnly}
 	inv.Containers, err = p.ownContainers(r.Context(), r.URL.Query())

@@ -19,8 +19,8 @@ import (
 const stepInterval = 200 * time.Millisecond
 
 // restoreRoutes returns the routes. They take the target's description in the header that otherwise has the key of a
-// backup file. A rehearsal, which restores an isolated copy of the swarm as a test, has a route of its own: an
-// earlier version would ignore a parameter, and do a real restore.
+// backup file. A rehearsal, which restores an isolated copy of the swarm as a test, has a route of its own: unknown
+// parameters are ignored, so a mistake in one would start a real restore.
 func (a *API) restoreRoutes() []admin.Route {
 	route := func(pattern string, h httpapi.Handler) admin.Route {
 		r := httpapi.Stream(a.Router.Write(admin.Admin, pattern, h))

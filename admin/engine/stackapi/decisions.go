@@ -34,7 +34,7 @@ func checkDecisions(sent object.Decisions) error {
 	return httpapi.Invalid("Decided.ReadAs: %.40q is neither %s nor %s", sent.ReadAs, object.ComposeProject, object.SwarmStackFile)
 }
 
-// mergedDecisions returns a stack's decisions after a deploy. An older client sends none, so the caller also passes
+// mergedDecisions returns a stack's decisions after a deploy. A client need not send any, so the caller also passes
 // inferred, the decisions that can be derived from the specs.
 func mergedDecisions(before, sent, inferred object.Decisions) object.Decisions {
 	after := before

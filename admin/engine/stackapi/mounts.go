@@ -133,8 +133,7 @@ func (a *API) findUnappliedChanges(ctx context.Context, s *store.Snapshot, r *ob
 	return unapplied
 }
 
-// addTo records the unapplied changes in a release. level is the swarm's format level, which limits the stored fields
-// to those that all managers can read. If it is too low for Withheld and Unarrived, conflicts are stored as warnings.
+// addTo records the unapplied changes in a release.
 func (m unappliedChanges) addTo(r *object.Release) {
 	add := func(list *[]string, texts []string) {
 		for _, text := range slices.Sorted(slices.Values(texts)) {

@@ -86,7 +86,7 @@ func eligibleNodes(s *store.Snapshot, spec swarm.ServiceSpec) (nodes []*object.N
 }
 
 // allLack reports whether there is at least one node, and each says that a mount of source would be empty. A node
-// that does not answer, such as one of an earlier version, counts as having the path.
+// that does not answer counts as having the path.
 func (a *API) allLack(ctx context.Context, nodes []*object.Node, source string) bool {
 	ctx, cancel := context.WithTimeout(ctx, lacksTimeout)
 	defer cancel()

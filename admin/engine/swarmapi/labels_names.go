@@ -81,7 +81,7 @@ func checkName(here place, label string) error {
 	}
 	switch near := nearest(strings.ToLower(label), all); all[near] {
 	case "":
-		return nil // it may be the user's own, as earlier versions allowed: see [LabelWarnings]
+		return nil // it may be the user's own: see [LabelWarnings]
 	case here:
 		return fmt.Errorf("label %.80s is unknown: did you mean %s?", label, near)
 	default:

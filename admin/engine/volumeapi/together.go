@@ -43,8 +43,8 @@ func (a *API) companions(ctx context.Context, s *store.Snapshot, v *object.Volum
 }
 
 // newestShared is [backupList.newestGood], but prefers a backup whose instant the companions have, too. Backups that
-// were made one by one, as by an earlier version, share none. Unless mustShare is set, it does not go back far: a
-// companion whose backups have failed for weeks must not cost a database those weeks.
+// were made one by one share none. Unless mustShare is set, it does not go back far: a companion whose backups have
+// failed for weeks must not cost a database those weeks.
 func (repo backupList) newestShared(list []object.Backup, others []companion, mustShare bool) (b object.Backup, passedOver []object.Backup, err error) {
 	var lists [][]object.Backup
 	for _, c := range others {
