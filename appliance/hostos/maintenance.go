@@ -76,8 +76,7 @@ func (n *Maintenance) Route() control.Route {
 	return control.Route{For: []control.Class{control.Worker, control.Manager}, Pattern: "POST /maintenance", Handler: control.Handle(n.answerMaintenance)}
 }
 
-// maintenance is a node's request to a manager before and after it restarts, and the
-// response. Managers of earlier versions do not have this route.
+// maintenance is a node's request to a manager before and after it restarts, and the response.
 type maintenance struct {
 	// Begin is true to drain the node, false when it is back.
 	Begin bool

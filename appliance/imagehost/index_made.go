@@ -23,7 +23,7 @@ func (d *Index) Made(used []string) []wire.Image {
 	for _, name := range slices.Concat(tags, used) {
 		image, _, ok := d.Lookup(name)
 		_, isTag := slices.BinarySearch(tags, name)
-		// The claim says how the name came to mean this image; a node of an earlier version reports none.
+		// The claim says how the name came to mean this image. It is empty if the node has reported none.
 		claim := imagetag.Parse(image.Descriptor.Annotations[name])
 		// An image that was pulled and then tagged with another name cannot be pulled by that name.
 		renamed := isTag && claim != (imagetag.Claim{}) && !claim.Registry

@@ -21,7 +21,8 @@ var errMoved = errors.New("the node's address has changed")
 // addressLook is how often a node compares its address with the one that it advertises.
 const addressLook = 5 * time.Second
 
-// cardsFile has the node's [address.Cards]. They are not in the keystore, whose format earlier versions must read.
+// cardsFile has the node's [address.Cards]. They are not in the keystore, because the previous release rejects a
+// keystore with a field that it does not know.
 const cardsFile = "network/cards.json"
 
 // addressing chooses the node's own addresses, and follows them when they change.

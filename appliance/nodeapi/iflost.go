@@ -113,7 +113,7 @@ func (a Forecasts) foresee(ctx context.Context, s *store.Snapshot, nodes ...*obj
 	return all, nil
 }
 
-// facts adds what the leader has in memory. unchecked says what it could not supply, as when it is of an earlier version.
+// facts adds what the leader has in memory. unchecked says what it could not supply.
 func (a Forecasts) facts(ctx context.Context, s *store.Snapshot) (f forecast.Facts, unchecked []string) {
 	ctx, cancel := context.WithTimeout(ctx, confirmTime)
 	defer cancel()

@@ -34,8 +34,7 @@ type clock struct {
 	Now int64 // Unix nanoseconds
 }
 
-// answerClock returns this node's time. Managers of earlier versions do not have this
-// route.
+// answerClock returns this node's time.
 func answerClock(context.Context, pki.Node, *clock) (*clock, error) {
 	return &clock{time.Now().UnixNano()}, nil
 }

@@ -127,7 +127,7 @@ func (l *List) issue(w http.ResponseWriter, r *http.Request, s Swarm) error {
 	return api.Reply(w, made)
 }
 
-// planUser signs a certificate, and adds it to the list in the swarm's state if the format level allows that.
+// planUser signs a certificate, and adds it to the list in the swarm's state.
 func planUser(tx *store.Tx, req api.NewUser, now time.Time) (made api.IssuedCertificate, err error) {
 	secret, err := ensureAuthority(tx)
 	if err != nil {

@@ -8,7 +8,7 @@
 //   - view*.go: the leader derives each node's access settings, called its view, from the state.
 //   - access*.go: a node keeps that view on its disk, so that it can admit an admin while it is locked, and asks the
 //     leader before it admits anybody else.
-//   - takeover.go: managers copy into the state the settings that older versions kept on single nodes.
+//   - takeover.go: managers copy into the state the settings that are only in their own files.
 //   - uses.go: workers tell the leader which certificates are in use.
 //   - revocation*.go: each node has a copy of the revocations, which only grows.
 package users

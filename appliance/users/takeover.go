@@ -15,10 +15,10 @@ import (
 	"skep/store/object"
 )
 
-// Earlier versions of Skep kept the settings for remote users only in each node's file, and the list of users on the
-// node that had seen them. If that manager was lost, so was the access. Each manager therefore copies them into the
-// swarm's state, from which all nodes get them: the takeover. It goes on afterwards, so that an admin's change of the
-// file, and the last use of a certificate, reach the swarm, too.
+// The settings for remote users may be only in a node's file, and a user only on the list of the node that has seen
+// them. If that manager were lost, the access would be lost too. Each manager therefore copies them into the swarm's
+// state, from which all nodes get them: the takeover. It goes on afterwards, so that an admin's change of the file, and
+// the last use of a certificate, reach the swarm, too.
 //
 // Two authorities are involved. server_ca signs the nodes' certificates, and the users' Docker contexts trust it. The
 // client CAs sign the users' certificates.
@@ -73,7 +73,7 @@ func takeOver(s *store.Snapshot, h holdings, now time.Time) *object.Cluster {
 func withSection(old *object.Access, secret *object.Secret, file section, before sectionMark) *object.Access {
 	_, err := pki.ParseAuthority(file.ServerCA)
 	hasServerCA := err == nil
-	// An earlier version of skep credentials add has written the swarm's authority into such a file.
+	// "skep credentials" has written the swarm's authority into such a file.
 	wasPrepared := secret != nil && slices.Contains(file.ClientCAs, certificateOf(secret))
 	var a object.Access
 	switch {

@@ -157,7 +157,7 @@ func TestRule_ABackupNeedsLocalSpaceOnlyForFilesThatChange(t *testing.T) {
 	a.fillShare(t, "upload", 20)
 	_, err := c.Backup(t.Context(), "a", req)
 	must(t, err)
-	// This is what an earlier version, or a move, leaves behind.
+	// This is what a move leaves behind.
 	must(t, os.Mkdir(a.MirrorData(at(1).ID), 0o700), os.WriteFile(a.MirrorData(at(1).ID)+"/upload", make([]byte, 8<<20), 0o600))
 	req.Uncopied = true
 	a.fillShare(t, "database", 60) // as by a service that has just stopped

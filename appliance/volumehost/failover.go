@@ -68,7 +68,7 @@ func (l *leases) replaceLease(c volumerpc.LeaseChange) error {
 }
 
 // leaseStates returns the node's leases for its inventory. It also tells the keeper which directories to watch, so that
-// this holds for a term that an earlier version has begun, too.
+// this holds for a term that began before this process did, too.
 func (l *leases) leaseStates() []lease.State {
 	l.leasing.Lock()
 	defer l.leasing.Unlock()

@@ -28,8 +28,7 @@ import (
 // snapshots do not change.
 //
 // A copy needs a mirror with all files. A backup shares that mirror if there is one. Otherwise it uses a partial mirror,
-// which has only the files that change. That is in another directory, so that nothing, not even an earlier version,
-// takes it for the volume's data.
+// which has only the files that change. That is in another directory, so that nothing takes it for the volume's data.
 //
 // A mirror can always be made again, so it is deleted when the disk fills up or it goes unused. Each volume has a
 // lock for its mirror, the lane mirroring (lanes.go).
@@ -132,7 +131,7 @@ func (m *mirrors) dropUnused(ctx context.Context, id string, partial, uncopied b
 		m.closeOne(mirrorKey{id: id, partial: true}, errSuperseded)
 		return os.RemoveAll(m.partialDir(id))
 	case uncopied && exists(m.volumes.MirrorData(id)):
-		// An earlier version, a move or copies have left it. The home has all of its data.
+		// It is left over, for example from a move or from copies. The home has all of its data.
 		defer m.volumes.Deletions.Await(ctx)
 		return m.dropMirror(id, errSuperseded)
 	}

@@ -27,7 +27,7 @@ import (
 type note struct {
 	Epoch uint64
 	Taken int64
-	// Lineage is empty if an earlier version has sent the data.
+	// Lineage may be empty in a stored note; see [descent.Lineage].
 	Lineage descent.Lineage `json:",omitempty"`
 	// Bare is set if the home was left without data: see [volumes.Held.LeftEmpty].
 	Bare bool `json:",omitempty"`
@@ -82,7 +82,7 @@ func descends(encoded []byte, held volumes.Held) error {
 		return fmt.Errorf("read the sync metadata of volume %s: %w", held.Name, err)
 	}
 	if sent.Lineage == "" || held.Lineage == "" {
-		return nil // an earlier version keeps no lineage, so the check of the epochs in MayReceive has to do
+		return nil // without both lineages, the check of the epochs in MayReceive has to do
 	}
 	if !descent.Covers(sent.Lineage, held.Lineage) {
 		return errkind.Errorf(errdefs.ErrFailedPrecondition, "the copy of volume %s has writes that are missing on the home node, so it is not overwritten", held.Name)

@@ -13,8 +13,7 @@ import (
 type Proxy struct {
 	// Trusted are the proxies in front of this one whose forwarding headers are believed.
 	Trusted []netip.Prefix `cbor:"1,keyasint,omitempty"`
-	// Balancers send the PROXY protocol. HealthPath is where they can check the proxy. LogSize limits the access
-	// log. A node below format level 4 is not sent these.
+	// Balancers send the PROXY protocol. HealthPath is where they can check the proxy. LogSize limits the access log.
 	Balancers  []netip.Prefix `cbor:"2,keyasint,omitempty"`
 	HealthPath string         `cbor:"3,keyasint,omitempty"`
 	LogSize    int64          `cbor:"4,keyasint,omitempty"`

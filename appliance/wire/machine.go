@@ -2,8 +2,7 @@ package wire
 
 import "net/netip"
 
-// Machine is what a node reports of its network to every manager. It has a route of its own, which
-// managers of earlier versions answer with "not found", so it needs no format level.
+// Machine is what a node reports of its network to every manager. It has a route of its own.
 type Machine struct {
 	// Addresses are those of the node's control port, if it is a manager.
 	Addresses []netip.AddrPort

@@ -143,7 +143,7 @@ type Describe struct {
 	DataPath string   // as in Hello, and so is Boot
 	Boot     string
 	// TunnelKey is the node's public key for WireGuard. It is sent only after this session has said that
-	// the swarm uses that, because an earlier manager could not read it.
+	// the swarm uses that.
 	TunnelKey string `cbor:",omitempty"`
 }
 

@@ -45,7 +45,7 @@ type Network struct {
 	Internal  bool     `cbor:"6,keyasint,omitempty"`
 	Ingress   bool     `cbor:"7,keyasint,omitempty"`
 	Encrypted bool     `cbor:"8,keyasint,omitempty"`
-	// Shown is nil for a node below level 5, and if the item would be too large with it.
+	// Shown is nil if the item would be too large with it.
 	Shown *NetworkShown `cbor:"9,keyasint,omitempty"`
 }
 

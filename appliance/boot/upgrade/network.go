@@ -46,7 +46,7 @@ func (s *System) checkNetwork() error {
 	now := s.cfg.Network()
 	text, _ := os.ReadFile(s.networkFile())
 	before, err := strconv.Atoi(string(text))
-	if err != nil && now.Hardware { // an earlier version left no note, or the data partition is locked
+	if err != nil && now.Hardware { // there is no note, or the data partition is locked
 		before = 1
 	}
 	if now.Connected < before {

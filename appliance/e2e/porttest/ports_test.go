@@ -27,7 +27,7 @@ func TestUfw_OpensExactlyTheListedPorts(t *testing.T) {
 	r.run("skep run -d --init --name twin --network own -p 8088:8080 -p 8088:8080/udp" + server(8080)) // inside, it has the port of web
 	r.run("skep run -d --init --name hosted --network host" + server(8086))
 
-	// The advice of 1.0.0 opens the database, and forgets the user's bridge.
+	// These rules are too wide: they open the database, and forget the user's bridge.
 	r.manager.Shell(t, fmt.Sprintf("ufw route allow in on sk%[1]s && ufw route allow out on sk%[1]s", r.manager.Scope()))
 	r.awaitOpen(5432, 8080, 8082)
 	r.manager.AwaitNamed(t, "containers on network own cannot reach other machines")
@@ -69,7 +69,7 @@ func TestUfw_AnUpgradeNextToDockerClosesOnlyDeniedPorts(t *testing.T) {
 	r := newRig(t, nodetest.Rental{Ufw: true})
 	r.run(create + "--name web -p 5432:80 -p 8080:80 -p 8082:80" + server(80))
 	r.manager.Stop(t)
-	// Version 1.1.0 left this state if it started after Docker and before ufw.
+	// An upgraded machine may have this state: an empty file, Skep's chain, and a ufw rule that the chain overrides.
 	r.manager.Shell(t, fmt.Sprintf(`: >data/network/beside-docker
 iptables -N SKEP-%[1]s; iptables -A SKEP-%[1]s -i sk%[1]s+ -j ACCEPT; iptables -A SKEP-%[1]s -o sk%[1]s+ -j ACCEPT
 iptables -I FORWARD -j SKEP-%[1]s; ufw route allow in on sk%[1]s+; ufw route deny 5432/tcp`, r.manager.Scope()))

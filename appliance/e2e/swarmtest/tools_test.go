@@ -247,7 +247,7 @@ func TestTools_GetNoEmptyFolderInPlaceOfDockersFiles(t *testing.T) {
 	s.run("w1", "exec "+first+" ls /l", "abc")
 	s.Node(t, "m1").AwaitWell(t)
 
-	// An earlier version has left a service with an empty folder, as this one is now.
+	// A stored service may mount an empty folder in place of Docker's, as this one does now.
 	s.shell("w1", "rm -r /run/docker.pid /var/lib/docker/network "+logs+"/abc")
 	s.run("m1", "service update -d --env-add NEW=1 ship", "")
 	s.await("m1", "exec ship.1 env", "NEW=1")

@@ -14,7 +14,7 @@ import (
 )
 
 // levelMark separates the version in a request to join from the program's format level. The
-// level cannot be a field: earlier managers refuse a request with one that they do not know.
+// level cannot be a field: managers of 1.2.0 expect it here, and refuse a request with a field that they do not know.
 const levelMark = " " + labelspec.Format + "="
 
 // JoinVersion returns the version for a request to join, with this program's format level.

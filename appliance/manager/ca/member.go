@@ -28,7 +28,7 @@ func RecogniseManager(snap *store.Snapshot, chain []*x509.Certificate, now time.
 }
 
 // hasLatestKey reports whether the owner of a chain has the key that the swarm has recorded for n. There is no record
-// after a restore, or for the first node of a swarm that an earlier release has created. Such a node is asked to renew
+// after a restore, and a stored swarm may have none for its first node. Such a node is asked to renew
 // its certificate as soon as it connects.
 func hasLatestKey(n *object.Node, chain []*x509.Certificate) bool {
 	return len(n.KeyHash) == 0 || pki.HasKey(chain, n.KeyHash)

@@ -92,7 +92,7 @@ func (n volumeNodes) Activate(ctx context.Context, node string, ref volumerpc.Re
 	return err
 }
 
-// These nodes keep no lineages and no mirrors, like those of an earlier version.
+// These nodes keep no lineages and no mirrors.
 func (volumeNodes) Confirm(context.Context, string, volumerpc.Ref, volumerpc.Seen) error {
 	return errdefs.ErrNotImplemented
 }

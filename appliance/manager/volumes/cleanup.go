@@ -112,8 +112,7 @@ func expiredCopyAction(v *object.Volume, home, d *dir) action {
 		return drop // the user allows the loss of files, or there are none to lose
 	}
 	if d.Lineage == "" {
-		// An older version of Skep made the copy, and did not count its files. Without a sign of a loss, the copy goes as
-		// it would have under that version.
+		// A copy without a lineage has no count of its files either. Nothing points to a loss, so it expires as usual.
 		return drop
 	}
 	kept := home.Files // the leader knows no names of files, so it assumes that each file of the home is one of the copy's

@@ -55,8 +55,7 @@ func (e *evidence) compareWithHome(v *object.Volume, home, d *dir) relation {
 	return ahead
 }
 
-// compareByEpoch is compareWithHome for the case that an older version of Skep has written one of the two directories,
-// which then has no lineage.
+// compareByEpoch is compareWithHome for the case that one of the two directories has no lineage (see [descent.Lineage]).
 func (e *evidence) compareByEpoch(v *object.Volume, home, d *dir) relation {
 	claimsHome := d.Role == volumerpc.Home && d.Epoch == home.Epoch
 	// d has a lineage and the home has none. Only this home can have given it to d, so the home's disk is from before it

@@ -213,7 +213,7 @@ func (fp *failoverPlanner) mustBeLossless(v *object.Volume) bool {
 	return fp.shutsDownCleanly(v) && fp.diskFailed(fp.groupWithHomes(v)) == 0
 }
 
-// shutsDownCleanly reports whether v's home is being shut down, or was. An older node sends no shutdown notice, so the
+// shutsDownCleanly reports whether v's home is being shut down, or was. Its shutdown notice may not have arrived, so the
 // node's state is checked, too.
 func (fp *failoverPlanner) shutsDownCleanly(v *object.Volume) bool {
 	home, member := fp.snap.Nodes.Get(v.Home)

@@ -15,8 +15,8 @@ import (
 // may have got an older disk. This file corrects the record from the nodes' inventories.
 //
 // Three things in a record matter here. The epoch grows with each new home. Origin is set while a new home has not yet
-// confirmed its epoch. A lineage, on the disks, is the history of a directory's writes; it is empty if an older version
-// of Skep wrote the directory, and then only epochs can be compared.
+// confirmed its epoch. A lineage, on the disks, is the history of a directory's writes; if a directory has none, only
+// epochs can be compared.
 
 // spareCopyLife is how long a spare copy is kept. That is a copy on a node which is not a standby, such as the data
 // that a move leaves on the old home.

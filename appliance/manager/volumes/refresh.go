@@ -178,9 +178,9 @@ func noteCopied(c *object.VolumeCopy, sent volumerpc.Result) {
 	c.Measured = true
 }
 
-// maxIdle returns how long a sync may report no progress before it is cancelled. Directory scans report none, nor do
-// the snapshots of version 1.0.0, so the limit allows for writing all data to a slow disk. It doubles with each
-// failure, so that an even slower sync succeeds eventually.
+// maxIdle returns how long a sync may report no progress before it is cancelled. Directory scans report none, so the
+// limit is generous: it allows for writing all data to a slow disk. It doubles with each failure, so that an even
+// slower sync succeeds eventually.
 func (j *job) maxIdle(maxPause time.Duration) time.Duration {
 	const least, bytesPerSecond = 30 * time.Second, 10 << 20
 	idle := least + maxPause

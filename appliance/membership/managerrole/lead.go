@@ -48,7 +48,7 @@ func (h *Role) establish(ctx context.Context) error {
 		tx := store.Begin(snap)
 		tx.Create(f.Cluster)
 		tx.Create(f.Node)
-		if f.Ingress != nil { // as in what an earlier version left half done
+		if f.Ingress != nil { // the founding objects in a stored keystore may have none
 			tx.Create(f.Ingress)
 		}
 		if _, err := h.Member.Propose(ctx, tx); err != nil {

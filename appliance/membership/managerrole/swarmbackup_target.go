@@ -36,7 +36,7 @@ func targetSecrets(snap *store.Snapshot) (all []targetSecret) {
 // replacedTargets returns the secrets that are to get text, the description of the target from which the backup was
 // read.
 //
-// name is the secret to which the backup was made. Backups of earlier versions do not record it. The secret is then
+// name is the secret to which the backup was made. A backup may not record it. The secret is then
 // the one with the same password, or among several, the one with the same address. It is an error if no secret
 // matches, or if the matches are for different places.
 func replacedTargets(snap *store.Snapshot, name string, text []byte) ([]targetSecret, error) {

@@ -39,7 +39,7 @@ type NotLeader struct {
 	Others []string
 }
 
-// leaderHeader has [NotLeader.Others]. Earlier versions would refuse them in the body.
+// leaderHeader has [NotLeader.Others]. Nodes of 1.2.0 expect them there, and not in the body.
 const leaderHeader = "Skep-Leader-Address"
 
 func (e *NotLeader) Error() string {

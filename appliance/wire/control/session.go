@@ -17,8 +17,8 @@ import (
 // of its own. The hello opens it. After the answer comes one more frame: empty, or the leader to
 // call instead.
 
-// SessionPath is the [Stream] that carries a session if one side is of an earlier version. Such a node needs
-// it to learn that it is refused, and to count as away.
+// SessionPath is the [Stream] that carries a session if one side does not offer protoSession. A node that is too old
+// needs it to learn that it is refused, and to count as away.
 const SessionPath = "/session"
 
 // Sessions serves the sessions of workers and managers.

@@ -40,7 +40,7 @@ const (
 	Unpacked = volumes.Unpacked
 )
 
-// Held describes one directory of a volume on a node. An earlier version of Skep reports only the fields up to Files.
+// Held describes one directory of a volume on a node.
 type Held struct {
 	Ref
 	Role Role
@@ -92,7 +92,7 @@ type Inventory struct {
 	Aside []string `json:",omitzero"`
 	// AsideLineages has the lineages of those files, by the ID that their volume had.
 	AsideLineages map[string][]descent.Lineage `json:",omitzero"`
-	// AsidesByName has the same by the volume's name, which outlasts a new swarm. An earlier version sends none.
+	// AsidesByName has the same by the volume's name, which outlasts a new swarm.
 	AsidesByName map[string][]descent.Lineage `json:",omitzero"`
 }
 
@@ -149,7 +149,7 @@ type Round struct {
 	MaxPause time.Duration
 	// With names other volumes on the home, whose snapshots are taken in the same freeze. Their rounds
 	// follow, with that instant as At. If a mirror shows another by then, its round takes a new snapshot.
-	// Both are for [Instant], and an earlier version ignores them.
+	// Both are for [Instant].
 	With []Ref `json:",omitzero"`
 	At   int64 `json:",omitzero"`
 	// Move is the ID of the move that the round belongs to, if any. Its [Final] rounds show one instant.
@@ -167,7 +167,7 @@ type Result struct {
 	Taken       int64
 	Size, Files int64
 	// Preparing says that the target of a move still builds what keeps its earlier states. It has waited some seconds
-	// for that, so the round can be repeated at once. An earlier version neither sets nor reads it.
+	// for that, so the round can be repeated at once.
 	Preparing bool `json:",omitzero"`
 }
 
@@ -211,7 +211,7 @@ type BackupRequest struct {
 	Uncopied bool `json:",omitzero"`
 
 	// With has the requests for further volumes of the home, whose files are backed up as of the same instant. They
-	// have the target, Timeout, MaxPause and Progress of this request. An earlier version ignores them.
+	// have the target, Timeout, MaxPause and Progress of this request.
 	With []BackupRequest `json:",omitzero"`
 	// Optional is set in those of With that are not due themselves. They are left out if all others fail.
 	Optional bool `json:",omitzero"`

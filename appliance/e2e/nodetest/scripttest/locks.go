@@ -35,7 +35,7 @@ func cmdResealed(ts *testscript.TestScript, _ bool, args []string) {
 	ts.Check(err)
 	done := func() bool {
 		log := node(ts).Log()
-		// The second text is that of version 1.1 and older, which an upgraded node has in its log too.
+		// A node that was upgraded from before 1.2.0 has the second text in its log, too.
 		return strings.Count(log, "re-encrypted all files with the new key")+strings.Count(log, "sealed all files anew") >= times
 	}
 	if !nodetest.Eventually(done) {
