@@ -19,7 +19,8 @@ import (
 // one has a key of its own, which it uses in all its server certificates, and which clients pin.
 
 const (
-	// machineUnit marks a certificate for a machine key. Releases up to 1.1.0 use a new key for each connection.
+	// machineUnit marks a certificate for a machine key. The key of any other certificate may change with each
+	// connection.
 	machineUnit = "skep-machine"
 	// ManagerProofName is the TLS server name for which the admin API presents the manager's node certificate.
 	ManagerProofName = "manager.skep.invalid"
@@ -56,8 +57,8 @@ func (k MachineKey) Fingerprint() string {
 	return "sha256//" + base64.StdEncoding.EncodeToString(sum[:])
 }
 
-// AllowsMachineCAs reports whether machines put a CA of their own between a server CA and their certificates. The server
-// CAs of releases up to 1.1.0 forbid intermediate CAs.
+// AllowsMachineCAs reports whether machines put a CA of their own between a server CA and their certificates. A server
+// CA from another tool, or from before 1.2.0, may forbid intermediate CAs.
 func AllowsMachineCAs(serverCA *x509.Certificate) bool { return serverCA.MaxPathLen == 1 }
 
 // caTemplate describes the machine's own CA.

@@ -13,7 +13,7 @@ import (
 
 // command is a transaction as it is stored in the log.
 type command struct {
-	// V is the format level that the command needs. Earlier versions wrote 1 for their lowest level.
+	// V is the format level that the command needs. In a stored log, 1 stands for firstLevel.
 	V    uint   `cbor:"v"`
 	Type string `cbor:"type"`
 	// Time is the proposer's, for CreatedAt and UpdatedAt.

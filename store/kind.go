@@ -20,8 +20,7 @@ type kind[T object.Object] struct {
 	conflict func(o, other T, name string) error
 	// grows is set if users create such objects, which a leader with a full disk refuses: see [Grows].
 	grows bool
-	// alwaysSaved is set for the kinds of the first release, which every saved snapshot has a section for. A new kind
-	// must not have it.
+	// alwaysSaved is set for the kinds that every saved snapshot has a section for. A new kind must not have it.
 	alwaysSaved bool
 }
 

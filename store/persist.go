@@ -16,7 +16,7 @@ import (
 // equal states are saved as equal bytes. Most kinds have no section while they have no
 // objects, so that a version without such a kind can read the states of its level.
 
-// firstLevel is the format level of the first release. Its commands have version 1.
+// firstLevel is the lowest format level that stored data can have. Its commands have version 1.
 const firstLevel = 2
 
 const frameBuffer = 256 << 10

@@ -131,7 +131,7 @@ func (s source) unpacked(ctx context.Context) source {
 }
 
 // withoutDev leaves out the devices in /dev, which many root file systems have. Every container
-// gets a /dev of its own, and older nodes of the swarm unpack no layer with devices.
+// gets a /dev of its own.
 func withoutDev(to rootfs.Sink) rootfs.Sink {
 	return func(h *tar.Header, content io.Reader) error {
 		if (h.Typeflag == tar.TypeChar || h.Typeflag == tar.TypeBlock) && strings.HasPrefix(path.Join("/", h.Name), "/dev/") {

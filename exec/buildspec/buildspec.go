@@ -83,5 +83,5 @@ type Prune struct {
 // MaxDockerfile limits the bytes of a Dockerfile and of a .dockerignore.
 const MaxDockerfile = 4 << 20
 
-// DeployID is the parameter buildid of the builds of skep stack deploy. Docker and earlier versions ignore it.
+// DeployID is the parameter buildid of the builds of skep stack deploy. Docker ignores it.
 const DeployID = "skep-deploy"

@@ -2,7 +2,7 @@ package buildspec
 
 import "fmt"
 
-// DeployHeader is the header of POST /build that has a [Deploy]. Docker and earlier versions ignore it.
+// DeployHeader is the header of POST /build that has a [Deploy]. Docker ignores it.
 const DeployHeader = "Skep-Deploy"
 
 // Deploy describes the skep stack deploy that a build belongs to.

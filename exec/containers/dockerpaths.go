@@ -14,7 +14,7 @@ import (
 // and finds them in running ones. Package dockerpath has the rules.
 
 // checkDockerPaths refuses a mount that would be an empty folder in place of Docker's files. Tasks are not
-// checked here, because an earlier version may have accepted their service. The managers check new services.
+// checked here, because a stored service with such a mount must keep running. The managers check new services.
 func checkDockerPaths(node dockerpath.Node, h *container.HostConfig) error {
 	if h == nil {
 		return nil

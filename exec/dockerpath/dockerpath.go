@@ -21,7 +21,7 @@ const (
 	volumesDir    = dataDir + "/volumes"
 	containersDir = dataDir + "/containers"
 	// networkDB is a file that dockerd keeps in its data directory, and shows that the directory is Docker's. A folder
-	// would prove nothing: earlier versions of Skep have made empty ones for mounts, and even a dockerd with another
+	// would prove nothing: a mount may have left an empty one, and even a dockerd with another
 	// data directory makes the folder of this file.
 	networkDB = dataDir + "/network/files/local-kv.db"
 	pidFile   = "/run/docker.pid"

@@ -62,7 +62,7 @@ func DefaultLimits() Limits {
 type Info struct {
 	// Size is the bytes of its files.
 	Size int64
-	// Disk is Size with each file rounded up to whole blocks. Earlier versions have left it zero.
+	// Disk is Size with each file rounded up to whole blocks. It is zero if it was not recorded.
 	Disk int64 `json:",omitempty"`
 	// Blob is the blob it was unpacked from, if any.
 	Blob digest.Digest `json:",omitempty"`

@@ -85,7 +85,7 @@ func (c *Config) Sends() bool {
 }
 
 // Parse reads a driver's options. With an error it still returns a Config, without the wrong
-// options: a container that an earlier version has accepted must start.
+// options: a stored container that has them must start.
 func Parse(driver string, options map[string]string) (*Config, error) {
 	// Unlike Docker's json-file the size has a default, so that no log fills the node's disk.
 	c := &Config{

@@ -59,7 +59,7 @@ func lockNames(dir string) (unlock func(), err error) {
 // after the rotation has deleted it.
 func openAll(dir string) (parts []part, err error) {
 	// Two rotations between two of the calls below would hide a file, or mix up the order. The loop
-	// still copes with one, because the shim of the first release takes no lock.
+	// still copes with one, because shims outlive upgrades, and one that is still running may take no lock.
 	unlock, err := lockNames(dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil

@@ -46,7 +46,7 @@ type Kept struct {
 type entry struct {
 	logline.Task
 	Size int64
-	// ServiceName finds the log after its service is gone. Version 1.0.0 has stored none.
+	// ServiceName finds the log after its service is gone. A stored record may have none.
 	ServiceName string `json:",omitempty"`
 }
 

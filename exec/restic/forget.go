@@ -170,7 +170,7 @@ func retain(all []snapshotFile, latest snapshotFile, keep backupspec.Keep, zone 
 		good := !s.shrunk() && s.tagged(gapTag) == "" && !s.Damaged && !s.Rejected
 		inTime := counted(ofAll, s.Time.In(zone))
 		inTimeAndGood := good && counted(ofGood, s.Time.In(zone))
-		// Earlier versions did not tag the backups of a volume that was emptied by accident.
+		// A repository may have backups of a volume that was emptied by accident, without a tag that says so.
 		lastWithData := !dataKept && good && (s.Summary == nil || s.Summary.Size > 0)
 		lastProved := !proofKept && good && !s.Proved.IsZero()
 		named := s.id == latest.id || slices.Contains(spared, s.id.String())

@@ -52,7 +52,7 @@ func (all series) judge(content backupspec.Content, opts Options) (tags []string
 	if !opts.Accept && content.Shrunk(baseline.content()) {
 		tags = append(tags, shrunkTag)
 	}
-	// Search backwards, because an earlier version of Skep does not repeat the accepted gaps in its snapshots.
+	// Search backwards, because a repository may have snapshots that do not repeat the accepted gaps.
 	accepted := all.last(func(s snapshotFile) bool { return len(s.gaps(acceptedTag)) > 0 }).gaps(acceptedTag)
 	for _, g := range all.gapsOf(content, opts.Source) {
 		switch {

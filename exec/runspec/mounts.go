@@ -98,7 +98,7 @@ func (in *Input) checkTrees() error {
 func (m Mount) spec(target string, trees bool) specs.Mount {
 	opts := slices.Clone(m.Options)
 	if m.Tmpfs {
-		// The API refuses the others, but an earlier version may have stored them. The kernel does not know "defaults".
+		// The API refuses the others, but a stored spec may have them. The kernel does not know "defaults".
 		opts = slices.DeleteFunc(opts, func(option string) bool { return !labelspec.IsTmpfsOption(option) || option == "defaults" })
 		if len(opts) == 0 {
 			opts = []string{"noexec", "nosuid", "nodev"}

@@ -57,7 +57,7 @@ func Watch(ctx context.Context, runDir string) error {
 	}
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
-	// A shim of an earlier version has no such file, and would not answer.
+	// Shims outlive upgrades. One without this file cannot fence, and would not answer.
 	if _, err = os.Stat(filepath.Join(runDir, "fence")); err != nil {
 		return ErrNoFence
 	}

@@ -27,7 +27,7 @@ type hello struct {
 	Live           bool
 	Note           []byte
 	Key            [KeySize]byte
-	// State is the snapshot that the round sends, if it is of a mirror. Up to 1.0.0, neither side knows states.
+	// State is the snapshot that the round sends, if it is of a mirror.
 	State state `json:",omitzero"`
 }
 

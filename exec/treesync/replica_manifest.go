@@ -39,7 +39,7 @@ func (d ReplicaDir) openManifest(source string) *manifest {
 	}
 	m := &manifest{file: file, reader: ReadRecordFile(file)}
 	if header, headerErr := m.reader.Next(); headerErr == nil && string(header.Data) == manifestFormat+source {
-		_ = json.Unmarshal(header.Sum, &m.state) // Up to 1.0.0 there is none.
+		_ = json.Unmarshal(header.Sum, &m.state) // A stored manifest may have none.
 		m.advance()
 	}
 	return m

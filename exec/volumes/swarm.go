@@ -56,7 +56,7 @@ type claim struct {
 	Epoch uint64
 	Role  Role
 	Taken int64 `json:",omitempty"`
-	// Lineage is empty if an earlier version wrote the claim, and for data that is not whole.
+	// Lineage is empty for data that is not whole, and a stored claim may have none; see [descent.Lineage].
 	Lineage descent.Lineage `json:",omitempty"`
 	// Sent is the latest instant that a home has handed to a copy or a backup, or when its epoch began.
 	Sent int64 `json:",omitempty"`

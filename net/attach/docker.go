@@ -31,8 +31,8 @@ const dockersChain = "DOCKER-USER"
 const besideDockerFile = "beside-docker"
 
 // yieldsToUfw is the content of [besideDockerFile] once the node has seen the firewall without the manual's ufw rule.
-// Up to version 1.1.0 the file was empty and that rule had no effect. A machine that already had the rule then may
-// depend on ports that it never allowed, so it keeps the chain, and status reports those ports.
+// If the file is empty, the chain may have overridden that rule ever since it was added. Such a machine may depend on
+// ports that it never allowed, so it keeps the chain, and status reports those ports.
 const yieldsToUfw = "yields to ufw\n"
 
 // guest manages the node's one chain in the tables of iptables, which belong to other programs.

@@ -96,7 +96,7 @@ func TestRepair_FollowsTheFirewallInAnyOrder(t *testing.T) {
 		"reloading": {"-P FORWARD ACCEPT"},
 		"reloaded":  {"-P FORWARD DROP"},
 	}
-	// The step "skep" is a repair, and "1.1.0" leaves the file that this version wrote.
+	// The step "skep" is a repair, and "1.1.0" leaves the empty file of a machine that was upgraded from that version.
 	for steps, open := range map[string]bool{
 		"docker skep ufw skep":                      true,
 		"docker skep ufw deny skep":                 false,

@@ -159,7 +159,7 @@ func TestAmend_ThatFailsChangesNothing(t *testing.T) {
 	}
 }
 
-// The records of earlier versions have no list of devices.
+// A stored record may have no list of devices.
 func TestRestart_ReadsARecordWithoutDevices(t *testing.T) {
 	n := newNode(t, "bbbbbb")
 	web := n.connect(t, "web", port("tcp", 8080, 80))

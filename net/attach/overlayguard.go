@@ -24,8 +24,8 @@ import (
 // But a stranger cannot complete a TCP handshake, whose answers go to the real node. If a connection comes the wrong
 // way too, the network does take that detour, and the frames pass.
 //
-// The guard is a part of the node's table. An earlier version of Skep replaces that table, whereas
-// one of its own would stay after a downgrade, and shut out nodes that join later.
+// The guard is a part of the node's table. Every version of Skep replaces that table, whereas one of its own could stay
+// after a downgrade, and shut out nodes that join later.
 
 const (
 	// guardName is the name of the guard's chain and of its set of nodes. Its other names begin with it.

@@ -93,8 +93,8 @@ func (p Port) AtIPv6() bool {
 // Attachment is an endpoint as it was made.
 type Attachment struct {
 	Endpoint
-	// Ports6 are the ports that are published on IPv6, and Ports those on IPv4. They are apart
-	// because earlier versions read the attachment, and can reserve only those of IPv4.
+	// Ports6 are the ports that are published on IPv6, and Ports those on IPv4. The attachment is stored, so the two
+	// lists are a format.
 	Ports6 []Port `json:",omitempty"`
 	// Namespace is the path of the network namespace; empty for the host's own.
 	Namespace string

@@ -57,7 +57,8 @@ func (h *heard) take(m message) {
 		h.Asked, h.Heard = m.Asked, m.Day
 	}
 	if h.Asked-h.Noticed > noticeLife {
-		// The disk works again. A shutdown is never withdrawn: a keeper of an earlier version goes on asking without it.
+		// The disk works again. A shutdown is never withdrawn: keepers outlive upgrades, and one may keep asking
+		// without repeating it.
 		h.Notice = Notice{Shutdown: h.Notice.Shutdown}
 	}
 }

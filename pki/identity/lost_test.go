@@ -69,7 +69,7 @@ func TestKeystore_DistinguishesALostKeyFromALock(t *testing.T) {
 	}
 }
 
-// A node that an earlier program locked has nothing that says so.
+// A stored keystore may be locked without a note that says so.
 func TestKeystore_OpensOneThatWasLockedWithoutANote(t *testing.T) {
 	dir, key := t.TempDir(), seal.NewSecret()
 	k := open(t, dir)

@@ -47,8 +47,7 @@ type State struct {
 	// node file's init and join are then ignored.
 	Left bool `cbor:"left"`
 	// Rehearsal is set if the swarm was restored from a backup as a test, and must not affect the outside world. The
-	// node needs to know that before it opens the store. Older versions, which would not isolate such a swarm, reject
-	// a keystore with this field.
+	// node needs to know that before it opens the store.
 	Rehearsal bool `cbor:"rehearsal,omitempty"`
 
 	// StaleKey is set if the KEK was replaced after the TLS key was stored. An old keystore in free disk blocks could

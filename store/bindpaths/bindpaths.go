@@ -24,7 +24,7 @@ import (
 type Path struct {
 	Source, Target string
 	ReadOnly       bool
-	// Nodes has the IDs of the nodes that have it. It is empty if the stack has stored none, as one that was last deployed below format level 6.
+	// Nodes has the IDs of the nodes that have it. It is empty if the stack has stored none.
 	Nodes []string
 }
 

@@ -6,8 +6,8 @@
 // the service. So the first such use leaves a mark, which stays until an admin removes the object.
 //
 // There are two marks. [labelspec.AdminOnly] restricts the object to admins. [labelspec.AdminOnlyKnown] records that an
-// operator may have seen a secret's data. They are labels and not fields, because they have to work at every format
-// level, and nodes of older versions are sent such objects. The API neither shows nor accepts them.
+// operator may have seen a secret's data. They are stored as labels, which is a format. The API neither shows nor
+// accepts them.
 package custody
 
 import (

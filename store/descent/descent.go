@@ -23,7 +23,8 @@ import (
 )
 
 // Lineage is the history of a directory's data. It is stored and sent as words NAME:STEPS or NAME:STEPS:CHOSEN, one for
-// each branch, separated by spaces. It is empty if an earlier version of Skep wrote the directory.
+// each branch, separated by spaces. A directory on disk may have none: a home then gets one with its next snapshot, and
+// a copy with the sync that sends it.
 type Lineage string
 
 // maxBranches is how many branches a lineage remembers. With 64, it still fits into the note that package treesync

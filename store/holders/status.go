@@ -23,8 +23,8 @@ type Status struct {
 	Epoch  uint64
 	// Lacks says what does not answer at the address. Problems are those of Lacks that the user has not chosen.
 	Lacks, Problems []string
-	// Codes identify the Problems, in the same order. They are the sentences of version 1.1.0: the keys of alerts and
-	// acknowledgements are made from them, so they must not change.
+	// Codes identify the Problems, in the same order. They look like sentences, but the keys of alerts
+	// and acknowledgements are made from them, so they must not change.
 	Codes []string
 	// Reasons say why other nodes do not take the address, if there are Problems.
 	Reasons []string

@@ -12,8 +12,7 @@ import (
 
 // The data of a secret or config never changes. To give a name new data, one transaction renames the object to
 // NAME.vINDEX and creates another under the old name. Specs and tasks refer to the renamed object by its ID, and so keep
-// their data. That object is called a former version, and has the label [Former]. This is a label and not a field,
-// because nodes of earlier versions are still sent such objects.
+// their data. That object is called a former version, and has the label [Former].
 
 const (
 	// Stack has the name of an object's stack.
@@ -65,7 +64,8 @@ func CheckPayloadLabels(old, given map[string]string) error {
 		if unchanged || !strings.HasPrefix(lower, Prefix) {
 			continue
 		}
-		// Earlier versions accepted any label, so we refuse only Skep's own labels and their likely misspellings.
+		// Users may have labels of their own with this prefix, so we refuse only Skep's own labels and their likely
+		// misspellings.
 		reserved := []string{Prefix + "rot", Prefix + "former", AdminOnly}
 		likeOurs := slices.ContainsFunc(reserved, func(start string) bool { return strings.HasPrefix(lower, start) })
 		if !likeOurs {

@@ -252,8 +252,8 @@ const (
 const (
 	// Format is the node's format level.
 	//
-	// It cannot be a field, because managers that predate levels have to store it, too. Each session
-	// replaces a node's description, so the label disappears when the node returns to such a version.
+	// It is a label because managers of 1.2.0 expect it there. Each session replaces a node's description, so the label
+	// follows a downgrade.
 	Format = "skep.format"
 	// FailedDisk says which disk has failed, and how.
 	// See: docs/recover.md#failed-disk

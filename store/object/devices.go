@@ -19,8 +19,8 @@ func SharedDevices(t *swarm.TaskSpec) []container.DeviceRequest {
 	return labelspec.DeviceRequests(t.ContainerSpec.Labels)
 }
 
-// DeviceRequests returns the [SharedDevices] of the revision's tasks. It returns none if an older manager has stored the
-// labels without checking them; see [Revision.Devices].
+// DeviceRequests returns the [SharedDevices] of the revision's tasks. It returns none if the labels were stored without
+// a check; see [Revision.Devices].
 func (r *Revision) DeviceRequests() []container.DeviceRequest {
 	if !r.Devices {
 		return nil

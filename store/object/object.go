@@ -12,7 +12,7 @@ import (
 // Kind names a table of the store.
 type Kind string
 
-// The kinds of the first release. A later kind is declared in the file of its type.
+// The basic kinds. Every other kind is declared in the file of its type.
 const (
 	KindCluster              Kind = "cluster"
 	KindNode                 Kind = "node"
@@ -283,12 +283,12 @@ type Revision struct {
 	Options bool `cbor:",omitempty"`
 	// Bound limits published ports to addresses.
 	Bound []labelspec.Binding `cbor:",omitempty"`
-	// PreDeploy marks the revision of a pre-deploy task, and keeps it from older nodes.
+	// PreDeploy marks the revision of a pre-deploy task.
 	PreDeploy bool `cbor:",omitempty"`
 	// Checks are those that the routes ask for.
 	Checks []Check `cbor:",omitempty"`
-	// Devices is set if Options include CDI devices. It keeps the revision from older nodes, which would
-	// run it without them. An older manager has stored such labels unchecked, so without it they have no effect.
+	// Devices is set if Options include CDI devices. A stored revision may have such labels that nobody has checked, so
+	// without it they have no effect.
 	Devices bool `cbor:",omitempty"`
 }
 

@@ -38,7 +38,7 @@ func (s Serving) Message() string {
 	}
 }
 
-// Served is what a task's node has last seen it serve. It is empty if that node is of version 1.1.0 or earlier.
+// Served is what a task's node has last seen it serve. It is empty if the node has not reported that.
 type Served struct {
 	// Ports are the TCP ports on which it listens for other containers, sorted.
 	Ports []uint16

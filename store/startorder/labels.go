@@ -2,8 +2,8 @@
 // its own pre-deploy command (skep.pre-deploy).
 //
 // The API checks the labels and stores their meaning in [object.Service.Order]. Everything else reads only that field,
-// so a label that an older version stored has no effect. All functions decide from a snapshot; the orchestrator carries
-// the decisions out.
+// so a label that was stored without that check has no effect. All functions decide from a snapshot; the orchestrator
+// carries the decisions out.
 package startorder
 
 import (

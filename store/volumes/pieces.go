@@ -50,8 +50,7 @@ type Piece struct {
 	// empty if the disk does not record it.
 	ID, Name string
 	Epoch    uint64
-	// Lineage is the history of the data; see package descent. It is empty if an earlier version of Skep
-	// wrote the directory.
+	// Lineage is the history of the data; see package descent. A directory may have none.
 	Lineage descent.Lineage
 	// Volume is the name under which a container on the node can mount the directory, if any.
 	Volume string
@@ -195,7 +194,7 @@ func coversAside(v *object.Volume, p Piece, all []Piece) bool {
 // data for v. The first criterion that tells them apart decides.
 func preference(v *object.Volume, a, b *Piece) int {
 	sameVolume := a.ID == b.ID
-	haveLineages := a.Lineage != "" && b.Lineage != "" // an earlier version of Skep writes none
+	haveLineages := a.Lineage != "" && b.Lineage != ""
 
 	// The piece that a user has chosen more recently wins.
 	var byChoice int

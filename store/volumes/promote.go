@@ -191,8 +191,8 @@ func eligible(s *store.Snapshot, v *object.Volume, p *Piece, all []Piece, want C
 	return want.Node != "" || hasNothingBetter
 }
 
-// homeHasFailed reports whether v's home has a failed disk. A node of an earlier version does not report
-// that, but fails to begin an epoch.
+// homeHasFailed reports whether v's home has a failed disk. The node reports that, or else it shows when the node fails
+// to begin an epoch.
 func homeHasFailed(s *store.Snapshot, v *object.Volume) bool {
 	cannotBegin := v.Error != "" && v.Doubt == "" && v.Origin != ""
 	return Up(s, v.Home) && (cannotBegin || OnFailedDisk(s, v.Home, v.Name) != "")

@@ -52,8 +52,8 @@ func (v opened) noteOwners() {
 	}
 }
 
-// differFromFirst reports whether the volume in dir had other owners when it was filled, or may have had: version 1.1.0
-// kept no record.
+// differFromFirst reports whether the volume in dir had other owners when it was filled, or may have had, because it
+// has no record of them.
 func (o owners) differFromFirst(dir string) bool {
 	first := make([]byte, 64)
 	n, err := unix.Getxattr(dir, ownersAttr, first)

@@ -194,7 +194,7 @@ func TestUpdate_WorksWithEitherRecordOfWhatWasSent(t *testing.T) {
 		s := newSite(t, one)
 		s.write(written)
 		s.must(os.RemoveAll(s.files.Volumes.Staging("data")), exec.Command("cp", "-a", s.dir+"/old", s.dir+"/copy").Run())
-		if !restored { // an earlier release of Skep has filled it, and its task still runs
+		if !restored { // it was filled without marks, and its task still runs
 			for name := range one {
 				s.must(syscall.Removexattr(filepath.Join(s.dir, name), "user.skep.sent"))
 			}

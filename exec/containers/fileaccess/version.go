@@ -125,8 +125,8 @@ func sumOf(root *rootfs.Root, name string) string {
 	return sum
 }
 
-// Compare tells a deploy how a volume differs from the project's folder that q describes. It may write: a volume that an
-// earlier version of Skep has filled has no givenAttr, and gets one if q asks for that and its files are unchanged.
+// Compare tells a deploy how a volume differs from the project's folder that q describes. It may write: a volume that
+// has no givenAttr gets one if q asks for that and its files are unchanged.
 func (f *Files) Compare(ctx context.Context, volume string, q filetree.Question) (s filetree.State, err error) {
 	mayWrite := q.Record || !q.Since.IsZero()
 	err = f.with(ctx, volume, mayWrite, func(v opened) (err error) {

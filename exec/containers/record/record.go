@@ -40,8 +40,8 @@ type Container struct {
 	// Disconnected says that the network mode is "none" because the container left its last network. With
 	// the mode "host", it says that the container shows no network while it does not run.
 	Disconnected bool `json:",omitempty"`
-	// PublishesIPv6 opens its ports without an address on IPv6, too. A container of an earlier version
-	// doesn't have it, so that an upgrade opens no port.
+	// PublishesIPv6 opens its ports without an address on IPv6, too. It is set for every new container. A stored record
+	// without it stays so, because an upgrade must open no port.
 	PublishesIPv6 bool `json:",omitempty"`
 	// CreatedMode is the network mode that it was created with, once it has another.
 	CreatedMode container.NetworkMode `json:",omitempty"`

@@ -42,7 +42,7 @@ type Record struct {
 	Config digest.Digest
 	Tagged time.Time
 	From   Provenance `json:",omitempty"`
-	// Built says whether an image that was made here came from a Dockerfile. Earlier versions have left it nil.
+	// Built says whether an image that was made here came from a Dockerfile. It is nil if that was not recorded.
 	Built *bool `json:",omitempty"`
 	// Served says that this node has pulled the image from a registry, wherever it was made.
 	Served bool `json:",omitempty"`
