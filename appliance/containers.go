@@ -160,7 +160,7 @@ func (w *workloads) openContainers(ctx context.Context) (err error) {
 	var paths status.HostPaths
 	w.volumeHost = volumehost.New(volumehost.Config{
 		Stat: func(ctx context.Context, source string) volumerpc.PathKind {
-			return paths.Kind(ctx, source, w.dockerPaths().Source)
+			return volumehost.PathKind(ctx, &paths, source, w.dockerPaths().Source)
 		},
 		Volumes: w.volumes, Containers: w.containers, Tasks: w.tasks, Pull: w.images.fetch, Room: w.machine.room,
 		Leases: w.machine.leases(), NeedsKeeper: w.network.Keeper.MayBeNeeded,

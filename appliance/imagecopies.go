@@ -6,6 +6,7 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/jsonstream"
 
+	"skep/admin/engine/stackstate"
 	"skep/appliance/imagehost"
 	"skep/appliance/swarmbackup"
 	"skep/appliance/wire/control"
@@ -18,6 +19,7 @@ import (
 // copier returns the leader's loop that keeps the images of services on two nodes.
 func (p *imageParts) copier() func(context.Context, store.Proposer) error {
 	c := &p.copies
+	c.Planned = stackstate.NeededSpecs
 	c.Index = p.index
 	c.Fetch = p.member.volumeClient().Fetch
 	c.Logger = p.logger

@@ -10,6 +10,7 @@ import (
 
 	"skep/admin/engine/eventlog"
 	"skep/admin/engine/skepapi"
+	"skep/admin/engine/stackstate"
 	"skep/appliance/imagehost"
 	"skep/appliance/nodefile/apply"
 	"skep/appliance/status"
@@ -40,7 +41,7 @@ func (p *imageParts) open(context.Context) (err error) {
 	hosts, _ := apply.RegistryHosts(p.machine.cfg.Registries)
 	policy, _ := apply.TrustPolicy(p.machine.cfg.Images.Trust)
 	p.index = imagehost.NewIndex(imagehost.IndexConfig{Manager: p.member.membership.IsManager, Nodes: p.member.membership.Expected, Logger: p.logger})
-	p.releases = imagehost.Releases{Swarm: p.member.membership, InSwarm: p.member.inSwarm, Index: p.index}
+	p.releases = imagehost.Releases{Planned: stackstate.NeededSpecs, Swarm: p.member.membership, InSwarm: p.member.inSwarm, Index: p.index}
 	p.store, err = images.Open(images.Config{
 		Dir:     p.machine.dir.Join("images"),
 		Hello:   func() string { return "/proc/self/exe" }, // also when its path holds a newer one

@@ -3,7 +3,7 @@ package appliance
 import (
 	"context"
 
-	"skep/appliance/keeper"
+	"skep/appliance/volumehost/leasekeeper"
 	"skep/net/gossip"
 	"skep/net/lease"
 )
@@ -49,7 +49,7 @@ func (m *machine) announceStop(ctx context.Context) {
 	if m.dir == nil {
 		return // another process may have the data directory
 	}
-	if err := keeper.AnnounceStop(ctx, m.dir.Join("run")); err != nil {
+	if err := leasekeeper.AnnounceStop(ctx, m.dir.Join("run")); err != nil {
 		m.logger.WarnContext(ctx, "could not record in the volume leases that the node is stopping", "err", err)
 	}
 }

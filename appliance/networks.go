@@ -6,6 +6,7 @@ import (
 
 	"skep/appliance/keeper"
 	"skep/appliance/membership"
+	"skep/appliance/volumehost/leasekeeper"
 	"skep/exec/containers/procs"
 	"skep/net/dns"
 	"skep/net/gossip"
@@ -31,6 +32,7 @@ func (n *node) prepareKernel(ctx context.Context) error {
 // newKeeperLink returns the node's side of its keeper.
 func (n *node) newKeeperLink() *keeper.Link {
 	return keeper.NewLink(keeper.Config{
+		HasLeases:  leasekeeper.Any,
 		RunDir:     n.machine.dir.Join("run"),
 		Resolver:   func() *dns.Resolver { return n.network.Names },
 		InSwarm:    func() bool { return n.member.membership.NodeID() != "" },

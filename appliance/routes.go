@@ -15,6 +15,7 @@ import (
 	"skep/appliance/boot/upgrade"
 	"skep/appliance/hostos"
 	"skep/appliance/manager/forecast"
+	"skep/appliance/manager/volumes"
 	"skep/appliance/nodeapi"
 	"skep/store"
 	"skep/store/object"
@@ -56,7 +57,7 @@ func (n *node) forecasts() nodeapi.Forecasts {
 		MissingPaths: func(ctx context.Context, s *store.Snapshot, services ...*object.Service) map[string][]string {
 			return (&volumeapi.Editor{State: state, Nodes: n.api.Nodes}).MissingPaths(ctx, s, services...) // n.api is set after the routes
 		},
-		Lookup: net.DefaultResolver.LookupNetIP,
+		Lookup: net.DefaultResolver.LookupNetIP, Foresee: volumes.Foresee,
 		AskLeader: func(ctx context.Context, node string) (map[string]forecast.Image, error) {
 			return remote.Get[map[string]forecast.Image](ctx, n.api.Nodes, node, nodeapi.ImageHoldersPath, maxReply)
 		},

@@ -7,7 +7,7 @@ import (
 	"github.com/moby/moby/api/types/network"
 
 	"skep/appliance/wire"
-	"skep/net/proxy"
+	"skep/net/proxyconfig"
 )
 
 // setEdge hands the proxy and the floating addresses their parts of the plan. The mesh has been set, so
@@ -46,13 +46,13 @@ func (ap *applier) setAddresses(in *input) {
 }
 
 // relays returns the published ports of some services, and those that have addresses of IPv6.
-func relays(mesh *localNetwork, services map[string]bool) (all []proxy.Relay) {
+func relays(mesh *localNetwork, services map[string]bool) (all []proxyconfig.Relay) {
 	for _, p := range mesh.published {
 		at := relayedAt(p.Addresses, services[p.Service])
 		if len(at) == 0 || p.Protocol != network.TCP && p.Protocol != network.UDP {
 			continue
 		}
-		r := proxy.Relay{Service: mesh.spec.Services[p.Service].Name, UDP: p.Protocol == network.UDP, Port: p.Port}
+		r := proxyconfig.Relay{Service: mesh.spec.Services[p.Service].Name, UDP: p.Protocol == network.UDP, Port: p.Port}
 		for _, b := range p.Backends {
 			if to := netip.AddrPortFrom(b.Address, b.Target); b.Draining {
 				r.Draining = append(r.Draining, to)

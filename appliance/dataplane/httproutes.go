@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"skep/appliance/wire"
-	"skep/net/proxy"
+	"skep/net/proxyconfig"
 )
 
 // An HTTP route sends the requests for a host name and a path to a service. The leader tells a node about routes,
@@ -25,14 +25,14 @@ func (in *input) proxies() bool {
 }
 
 // proxy returns the configuration for net/proxy, without the namespace.
-func (d *desired) proxy() (c proxy.Config) {
+func (d *desired) proxy() (c proxyconfig.Config) {
 	facts := d.input.edge()
 	if len(facts) == 0 {
 		return c
 	}
 	var services []*wire.ServiceRoutes
 	relayed := map[string]bool{}
-	c.Certificates, c.Challenges = map[string]proxy.KeyPair{}, map[string]string{}
+	c.Certificates, c.Challenges = map[string]proxyconfig.KeyPair{}, map[string]string{}
 	for _, f := range facts {
 		switch {
 		case f.Proxy != nil:
@@ -44,7 +44,7 @@ func (d *desired) proxy() (c proxy.Config) {
 		case f.Routes != nil:
 			services = append(services, f.Routes)
 		case f.Certificate != nil:
-			c.Certificates[f.Certificate.Name] = proxy.KeyPair{Chain: f.Certificate.Chain, Key: f.Certificate.Key}
+			c.Certificates[f.Certificate.Name] = proxyconfig.KeyPair{Chain: f.Certificate.Chain, Key: f.Certificate.Key}
 		case f.Challenge != nil:
 			c.Challenges[f.Challenge.Token] = f.Challenge.Answer
 		case f.Relay != nil:
@@ -60,7 +60,7 @@ func (d *desired) proxy() (c proxy.Config) {
 	for _, s := range services {
 		tasks := taskIDs(endpointsOf[s.Service])
 		for _, r := range s.Routes {
-			c.Routes = append(c.Routes, proxy.Route{
+			c.Routes = append(c.Routes, proxyconfig.Route{
 				Route: r.Spec, Service: s.Name, Users: r.Users, Backends: routeBackends(s, r.Spec.Port, endpointsOf[s.Service]), Tasks: tasks,
 			})
 		}

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"skep/appliance/wire"
-	"skep/net/proxy"
+	"skep/net/proxyconfig"
 	"skep/store/httpspec"
 	"skep/store/labelspec"
 )
@@ -70,7 +70,7 @@ func TestPlane_LeavesAnEarlierProxyAloneUntilTheViewIsCurrent(t *testing.T) {
 	for _, earlier := range []bool{true, false} {
 		w, sets, addresses := newWorld(t), 0, 0
 		w.cfg.EarlierProxy = earlier
-		w.cfg.Proxy = func(context.Context, proxy.Config) error {
+		w.cfg.Proxy = func(context.Context, proxyconfig.Config) error {
 			sets++
 			return nil
 		}

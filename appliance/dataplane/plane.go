@@ -9,7 +9,7 @@ import (
 	"skep/appliance/wire"
 	"skep/net/attach"
 	"skep/net/balance"
-	"skep/net/proxy"
+	"skep/net/proxyconfig"
 )
 
 // Config configures a Plane. All fields are required unless they say otherwise.
@@ -50,7 +50,7 @@ type Config struct {
 	Lookup func(ctx context.Context, path, name string) ([]netip.Addr, error)
 	// Proxy returns when the HTTP proxy follows a configuration. A port that it can't have is no
 	// error, or no view would be acknowledged. It may be nil.
-	Proxy func(context.Context, proxy.Config) error
+	Proxy func(context.Context, proxyconfig.Config) error
 	// EarlierProxy is set if an earlier process has left a proxy.
 	EarlierProxy bool
 	// Addresses is given the floating addresses with each plan. It must not block. It may be nil.

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"skep/net/ingress"
-	"skep/net/proxy"
+	"skep/net/proxyconfig"
 )
 
 // Ports are the ports that the swarm's networks have on this node.
@@ -12,7 +12,7 @@ type Ports struct {
 	// Mesh has those of the routing mesh, with the names of their services in place of the IDs.
 	Mesh []ingress.Published
 	// Proxy has those of the proxy, each with the service that it relays, or "" for HTTP.
-	Proxy map[proxy.Port]string
+	Proxy map[proxyconfig.Port]string
 	// Data has the UDP ports of VXLAN or WireGuard.
 	Data []uint16
 }

@@ -34,7 +34,8 @@ const (
 // Copier is the leader's loop that keeps the image of each service, and that of its next rollback, on two nodes.
 // All exported fields are required.
 type Copier struct {
-	Index *Index
+	Index   *Index
+	Planned PlannedSpecs
 	// Fetch has a node pull the image of a revision, unless it has it.
 	Fetch  func(ctx context.Context, node string, rev *object.Revision) error
 	Logger *slog.Logger
@@ -65,7 +66,7 @@ func (c *Copier) Run(ctx context.Context, s store.Proposer) error {
 		ch, began := s.Since(0), time.Now()
 		var needs []need
 		if ch.Snapshot.Nodes.Len() > 1 {
-			needs = needsOf(ch.Snapshot, c.Index)
+			needs = needsOf(ch.Snapshot, c.Index, c.Planned)
 		}
 		due := loop.At(c.round(ctx, ch.Snapshot, needs, &copying))
 		// A round reads all services and nodes. However large the swarm, it takes at most a fiftieth of the time.

@@ -40,7 +40,7 @@ func (c *Copier) LastCopiesOn(ctx context.Context, s *store.Snapshot, node strin
 	}
 	ctx, cancel := context.WithTimeout(ctx, 2*lookupWait)
 	defer cancel()
-	for _, n := range needsOf(s, c.Index) {
+	for _, n := range needsOf(s, c.Index, c.Planned) {
 		isLast := slices.Equal(n.held.nodes, []string{node}) && !n.held.inRegistry
 		if len(n.held.nodes) == 0 && c.had(s, node, n) {
 			_, err := resolve(ctx, n.image, n.auth)

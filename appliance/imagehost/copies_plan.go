@@ -37,7 +37,7 @@ type need struct {
 }
 
 // needsOf returns the needs of all services, also of those without tasks. These are the images that no node removes.
-func needsOf(s *store.Snapshot, index *Index) (all []need) {
+func needsOf(s *store.Snapshot, index *Index, planned PlannedSpecs) (all []need) {
 	type use struct{ service, image string }
 	known, listed := map[string]holding{}, map[use]bool{}
 	add := func(n need) {
@@ -68,7 +68,7 @@ func needsOf(s *store.Snapshot, index *Index) (all []need) {
 		ids[service.Spec.Name] = service.ID
 		add(need{revision: s.Revision(service.ID, service.SpecVersion), auth: service.Auth})
 	}
-	for _, spec := range neededSpecs(s) {
+	for _, spec := range neededSpecs(s, planned) {
 		if spec != nil {
 			add(need{revision: &object.Revision{ServiceID: ids[spec.Name], Service: spec.Annotations, Spec: spec.TaskTemplate}, isKept: true})
 		}

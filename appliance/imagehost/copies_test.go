@@ -14,6 +14,7 @@ import (
 	"github.com/moby/moby/api/types/registry"
 	"github.com/moby/moby/api/types/swarm"
 
+	"skep/admin/engine/stackstate"
 	"skep/appliance/imagehost"
 	"skep/appliance/wire"
 	"skep/exec/imagetag"
@@ -41,6 +42,7 @@ func withCopier(t *testing.T, services int, test func(*copying)) {
 	synctest.Test(t, func(t *testing.T) {
 		c := &copying{t: t, store: storetest.New(t), failing: map[string]error{}}
 		c.Index, c.Fetch, c.Logger = open(), c.fetch, slog.New(slog.DiscardHandler)
+		c.Planned = stackstate.NeededSpecs
 		c.join("a", nil)
 		for n := range services {
 			c.Index.Set("a", &wire.ImageInventory{Images: []wire.Image{image(n)}})

@@ -8,11 +8,8 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 	"github.com/opencontainers/go-digest"
 
-	"skep/admin/engine/stackstate"
-	"skep/admin/release"
 	"skep/exec/images"
 	"skep/store"
-	"skep/store/object"
 )
 
 // GCRequest describes an image that a node would remove. Its fields are those of [images.Unused].
@@ -62,8 +59,8 @@ type Verdict struct {
 }
 
 // Judge answers a request. copied reports whether another node keeps a copy of a target.
-func Judge(s *store.Snapshot, req *NeedsRequest, copied func(target digest.Digest, tags []string) bool) []Verdict {
-	needed, kept := neededSpecs(s), s.KeptSpecs()
+func Judge(s *store.Snapshot, planned PlannedSpecs, req *NeedsRequest, copied func(target digest.Digest, tags []string) bool) []Verdict {
+	needed, kept := neededSpecs(s, planned), s.KeptSpecs()
 	verdicts := make([]Verdict, len(req.Images))
 	for i, image := range req.Images {
 		if slices.ContainsFunc(needed, image.namedBy) {
@@ -79,24 +76,15 @@ func Judge(s *store.Snapshot, req *NeedsRequest, copied func(target digest.Diges
 	return verdicts
 }
 
+// PlannedSpecs returns the specs that a deploy is about to give to services, or that a stack's rollback would.
+type PlannedSpecs func(*store.Snapshot) []*swarm.ServiceSpec
+
 // neededSpecs returns the specs that services have or are about to get, and those that one rollback brings back.
-func neededSpecs(s *store.Snapshot) (specs []*swarm.ServiceSpec) {
+func neededSpecs(s *store.Snapshot, planned PlannedSpecs) (specs []*swarm.ServiceSpec) {
 	for o := range s.Services.All() {
 		specs = append(specs, &o.Spec, o.PreviousSpec)
 	}
-	stacks := map[string]bool{}
-	for r := range s.Releases.All() {
-		stacks[r.Stack] = true
-	}
-	for stack := range stacks {
-		now := stackstate.Stack(s, stack)
-		for _, r := range []*object.Release{s.LastRelease(stack), release.Previous(now.History, now)} {
-			if r != nil {
-				specs = append(specs, release.Whole(r, now.History).Specs()...)
-			}
-		}
-	}
-	return specs
+	return append(specs, planned(s)...)
 }
 
 // namedBy reports whether a spec has the image's digest, ID or, without a digest, one of its tags.

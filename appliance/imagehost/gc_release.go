@@ -28,6 +28,7 @@ type Releases struct {
 	Swarm   GCSwarm
 	InSwarm func() bool
 	Index   *Index
+	Planned PlannedSpecs
 }
 
 const (
@@ -98,7 +99,7 @@ func (r Releases) answerNeeds(ctx context.Context, from pki.Node, req *NeedsRequ
 	if req.Removes {
 		copied = r.Index.Release
 	}
-	verdicts := Judge(s, req, func(target digest.Digest, tags []string) bool { return copied(from.ID, target, tags, time.Now()) })
+	verdicts := Judge(s, r.Planned, req, func(target digest.Digest, tags []string) bool { return copied(from.ID, target, tags, time.Now()) })
 	for i := range verdicts {
 		verdicts[i].NotYet = r.Index.young(time.Now())
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 	"github.com/opencontainers/go-digest"
 
+	"skep/admin/engine/stackstate"
 	"skep/appliance/imagehost"
 	"skep/exec/images"
 	"skep/exec/room"
@@ -171,7 +172,7 @@ func TestJudge_KeepsWhatServicesNameAndTheLastCopy(t *testing.T) {
 			ID: id, Targets: []digest.Digest{target}, Manifests: []digest.Digest{manifest},
 			Tags: []string{"docker.io/library/app:latest"},
 		}
-		got := imagehost.Judge(s, &imagehost.NeedsRequest{Images: []imagehost.GCRequest{req}}, func(digest.Digest, []string) bool { return tt.copied })
+		got := imagehost.Judge(s, stackstate.NeededSpecs, &imagehost.NeedsRequest{Images: []imagehost.GCRequest{req}}, func(digest.Digest, []string) bool { return tt.copied })
 		if got[0] != tt.want {
 			t.Errorf("%+v: got %+v", tt, got[0])
 		}

@@ -4,9 +4,7 @@
 //
 // It responds to the containers' DNS queries from the last names that the node knew, and tells other nodes that the
 // containers are still running (net/presence). It unfreezes containers that the node left frozen in the middle of a
-// snapshot. It also renews the leases of the node's volumes, and grants leases for the volumes whose standby is on this
-// node (net/lease), whether or not the main process is running. The lease keys are the only keys that it holds. As a
-// home node and as a standby, it reports a failed disk.
+// snapshot. It also keeps the [Leases] of volumes, and reports a failed disk.
 //
 // A node has a keeper only during a lease, or while containers run that have a name server or run in a swarm. The node
 // starts it from its own binary ([Link]) and gives it a copy of every name server's sockets. So the sockets never
@@ -50,7 +48,7 @@ const (
 )
 
 // Main runs a keeper if the process was started as one. Then taken is true.
-func Main(ctx context.Context) (code int, taken bool) {
+func Main(ctx context.Context, leases Leases) (code int, taken bool) {
 	dir := os.Getenv(variable)
 	if dir == "" {
 		return 0, false
@@ -64,7 +62,7 @@ func Main(ctx context.Context) (code int, taken bool) {
 	if errors.Join(err, file.Close()) != nil {
 		return 1, true
 	}
-	k := &keeper{dir: dir, servers: map[string]message{}, containers: containers{runDir: dir}}
+	k := &keeper{dir: dir, leases: leases, servers: map[string]message{}, containers: containers{runDir: dir}}
 	terminated := make(chan os.Signal, 1)
 	signal.Notify(terminated, syscall.SIGTERM)
 	ended := make(chan struct{})
@@ -76,7 +74,7 @@ func Main(ctx context.Context) (code int, taken bool) {
 	case <-ended:
 	case <-terminated:
 		// This is the last signal of a shutdown. If the node's process was killed or has failed, it has announced nothing.
-		_ = AnnounceStop(ctx, dir) // a keeper has no log
+		_ = leases.AnnounceStop(ctx, dir) // a keeper has no log
 	}
 	return 0, true
 }
@@ -84,10 +82,11 @@ func Main(ctx context.Context) (code int, taken bool) {
 type keeper struct {
 	dir        string
 	containers containers
+	leases     Leases
 	// servers are the messages that brought the name servers, by container.
-	servers                       map[string]message
-	names, witness, leases, homes job
-	disk                          volumesDisk
+	servers                  map[string]message
+	names, witness, renewals job
+	disk                     volumesDisk
 }
 
 // run returns when the keeper is to end. The process ends with it, and so do its goroutines.

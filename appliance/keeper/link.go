@@ -32,6 +32,8 @@ type Config struct {
 	Resolver func() *dns.Resolver
 	// InSwarm and HasSession report whether the node is in a swarm, and connected to its leader.
 	InSwarm, HasSession func() bool
+	// HasLeases is [Leases.Any].
+	HasLeases func(runDir string) bool
 	// Detach makes a process outlive the node's service.
 	Detach func(pid int) error
 	Logger *slog.Logger
@@ -108,7 +110,7 @@ func (l *Link) Run(ctx context.Context) error {
 }
 
 func (l *Link) needed() bool {
-	return len(l.cfg.Resolver().Servers()) > 0 || hasLeases(l.cfg.RunDir) || l.cfg.InSwarm() && anyRuns(readStates(l.cfg.RunDir))
+	return len(l.cfg.Resolver().Servers()) > 0 || l.cfg.HasLeases(l.cfg.RunDir) || l.cfg.InSwarm() && anyRuns(readStates(l.cfg.RunDir))
 }
 
 // keep starts a keeper and keeps it up to date, until it is not needed or ctx ends.

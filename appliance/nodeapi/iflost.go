@@ -51,6 +51,7 @@ type Forecasts struct {
 	Reports   func(context.Context) problems.Reports
 	// MissingPaths asks the nodes for [forecast.Facts.Missing].
 	MissingPaths func(context.Context, *store.Snapshot, ...*object.Service) map[string][]string
+	Foresee      forecast.Foresee
 	// Lookup resolves a host name.
 	Lookup func(ctx context.Context, network, host string) ([]netip.Addr, error)
 }
@@ -121,7 +122,7 @@ func (a Forecasts) facts(ctx context.Context, s *store.Snapshot) (f forecast.Fac
 	if err != nil {
 		unchecked = append(unchecked, "images were not checked, because the leader has not reported which nodes have them: "+err.Error())
 	}
-	f = forecast.Facts{State: s, Now: time.Now(), Images: found, Unreached: map[string][]string{}, Relayed: map[string][]string{}}
+	f = forecast.Facts{State: s, Now: time.Now(), Foresee: a.Foresee, Images: found, Unreached: map[string][]string{}, Relayed: map[string][]string{}}
 	reports := a.Reports(ctx)
 	ctx, cancel = context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()

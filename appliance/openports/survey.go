@@ -16,7 +16,7 @@ import (
 	"skep/net/firewall"
 	"skep/net/link"
 	"skep/net/modules"
-	"skep/net/proxy"
+	"skep/net/proxyconfig"
 	"skep/store/tunnel"
 )
 
@@ -161,7 +161,7 @@ func (s *Survey) ofMesh(swarm dataplane.Ports) (all []listener) {
 
 func ofSocket(s link.Socket, h holder, swarm dataplane.Ports) listener {
 	l := listener{udp: s.UDP, at: s.At, device: s.Device}
-	port := proxy.Port{Number: s.At.Port(), UDP: s.UDP, IPv6: s.At.Addr().Is6()}
+	port := proxyconfig.Port{Number: s.At.Port(), UDP: s.UDP, IPv6: s.At.Addr().Is6()}
 	if !s.At.Addr().IsUnspecified() {
 		port.Address = s.At.Addr()
 	}

@@ -8,6 +8,7 @@ import (
 	"skep/appliance/boot"
 	"skep/appliance/keeper"
 	"skep/appliance/migrateapi"
+	"skep/appliance/volumehost/leasekeeper"
 	"skep/exec/reexec"
 	"skep/net/proxy/process"
 	"skep/net/wireguard"
@@ -23,7 +24,7 @@ func Main(ctx context.Context) (code int, taken bool) {
 	if code, taken = reexec.Main(); taken { //nolint:contextcheck // it ends by exec or with its container
 		return code, true
 	}
-	if code, taken = keeper.Main(ctx); taken {
+	if code, taken = keeper.Main(ctx, leasekeeper.Leases()); taken {
 		return code, true
 	}
 	if code, taken = process.Main(ctx); taken {

@@ -8,8 +8,6 @@ import (
 	"time"
 
 	"golang.org/x/sync/singleflight"
-
-	"skep/appliance/wire/volumerpc"
 )
 
 // HostPaths checks whether paths that users have chosen exist, without blocking its caller. Such a path may be on a
@@ -30,24 +28,11 @@ func (p *HostPaths) Gone(ctx context.Context, path string) bool {
 // Lacks runs absent, which reports whether something is missing on a disk, and returns its result. It returns false
 // if that takes too long. Calls with the same name share one run of absent.
 func (p *HostPaths) Lacks(ctx context.Context, name string, absent func() bool) bool {
-	return look(ctx, p, name, absent)
+	return Look(ctx, p, name, absent)
 }
 
-// Kind says what a bind mount of source would get. resolve returns the path that is mounted in its place. The result is
-// empty if that takes too long.
-func (p *HostPaths) Kind(ctx context.Context, source string, resolve func(string) string) volumerpc.PathKind {
-	return look(ctx, p, "kind of "+source, func() volumerpc.PathKind {
-		switch info, err := os.Stat(resolve(source)); {
-		case err != nil:
-			return volumerpc.PathMissing
-		case info.IsDir():
-			return volumerpc.PathDirectory
-		}
-		return volumerpc.PathFile
-	})
-}
-
-func look[T any](ctx context.Context, p *HostPaths, name string, read func() T) (zero T) {
+// Look returns the result of read, or the zero value if that takes too long. Calls with the same name share one run.
+func Look[T any](ctx context.Context, p *HostPaths, name string, read func() T) (zero T) {
 	ctx, cancel := context.WithTimeout(ctx, 100*time.Millisecond)
 	defer cancel()
 	select {

@@ -8,6 +8,9 @@ import (
 	"sync/atomic"
 	"time"
 
+	"os"
+
+	"skep/appliance/status"
 	"skep/appliance/wire/volumerpc"
 	"skep/exec/volumes"
 	"skep/net/gossip"
@@ -109,4 +112,18 @@ func (h *Host) Stat(ctx context.Context, source string) volumerpc.PathKind {
 		return ""
 	}
 	return h.stat(ctx, source)
+}
+
+// PathKind says what a bind mount of source would get. resolve returns the path that is mounted in its place. The result is
+// empty if that takes too long.
+func PathKind(ctx context.Context, p *status.HostPaths, source string, resolve func(string) string) volumerpc.PathKind {
+	return status.Look(ctx, p, "kind of "+source, func() volumerpc.PathKind {
+		switch info, err := os.Stat(resolve(source)); {
+		case err != nil:
+			return volumerpc.PathMissing
+		case info.IsDir():
+			return volumerpc.PathDirectory
+		}
+		return volumerpc.PathFile
+	})
 }

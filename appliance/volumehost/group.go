@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"skep/appliance/wire/volumerpc"
+	"skep/exec/fstree"
 	"skep/exec/treesync"
 	"skep/exec/volumes"
 )
@@ -51,7 +52,7 @@ func (sn *sender) snapshotForCopies(ctx context.Context, homes []volumes.Held, m
 		if mirrored {
 			source = sn.volumes.MirrorData(home.ID)
 		}
-		s := &snapshot{home: home, note: note{Epoch: home.Epoch, Taken: taken.UnixNano(), Bare: treesync.Bare(source)}}
+		s := &snapshot{home: home, note: note{Epoch: home.Epoch, Taken: taken.UnixNano(), Bare: fstree.Bare(source)}}
 		if s.note.Lineage, err = sn.volumes.HandOut(home.Ref, s.note.Taken); err != nil {
 			return all, err
 		}

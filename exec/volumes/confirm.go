@@ -3,7 +3,7 @@ package volumes
 import (
 	"slices"
 
-	"skep/exec/treesync"
+	"skep/exec/fstree"
 	"skep/store/descent"
 )
 
@@ -45,7 +45,7 @@ func (all visits) written(h Held) bool {
 // bare reports whether the home of a volume has no data. That may take long, so the caller does not hold mu.
 func (x *index) bare(ref Ref) bool {
 	h, err := x.Find(ref, Home)
-	return err == nil && treesync.Bare(h.Data)
+	return err == nil && fstree.Bare(h.Data)
 }
 
 // stillBare brings the result of [index.bare] up to date once the caller holds mu. A task may have emptied the home

@@ -9,8 +9,8 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"skep/exec/fstree"
 	"skep/exec/taskerr"
-	"skep/exec/treesync"
 	"skep/store/errkind"
 )
 
@@ -269,7 +269,7 @@ func (s *Store) Leave(v *Visit) {
 		if !s.allows(h) && !wasWhole {
 			continue
 		}
-		if err := s.noteEmpty(h, h.Empty() || h.LeftEmpty && treesync.Bare(h.Data)); err != nil {
+		if err := s.noteEmpty(h, h.Empty() || h.LeftEmpty && fstree.Bare(h.Data)); err != nil {
 			s.cfg.Logger.Warn("could not record whether a volume is empty", "volume", h.Name, "err", err)
 		}
 		s.reindex()

@@ -1,7 +1,6 @@
 package proxy
 
 import (
-	"bytes"
 	"crypto/tls"
 	"sync"
 )
@@ -13,11 +12,6 @@ type certificate struct {
 
 	once   sync.Once
 	parsed *tls.Certificate
-}
-
-// Equal reports whether two pairs are the same.
-func (p KeyPair) Equal(other KeyPair) bool {
-	return bytes.Equal(p.Chain, other.Chain) && bytes.Equal(p.Key, other.Key)
 }
 
 // followCertificates checks the pairs that are new, and keeps the others.

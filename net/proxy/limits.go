@@ -135,8 +135,8 @@ func (s *Server) exceedsShare(running int64) bool {
 	return running > int64(s.limits.Requests/40) && s.crowded()
 }
 
-// shared reports whether c has more than one service.
-func (c *Config) shared() bool {
+// isShared reports whether c has more than one service.
+func isShared(c *Config) bool {
 	services := map[string]bool{}
 	for i := range c.Routes {
 		services[c.Routes[i].Service] = true

@@ -30,8 +30,8 @@ func followRelays(old map[Port]*relay, c *Config, change *BackendChange) map[Por
 	next := map[Port]*relay{}
 	for i := range c.Relays {
 		spec := &c.Relays[i]
-		p := spec.port()
-		if next[p] != nil || c.HTTP && p.web() {
+		p := spec.Published()
+		if next[p] != nil || c.HTTP && p.IsWeb() {
 			continue
 		}
 		if next[p] = old[p]; next[p] == nil {

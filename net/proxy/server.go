@@ -94,7 +94,7 @@ func (s *Server) Set(c Config) (broken map[string]string) {
 	old, counters := s.state.Load(), s.journal.follow(c.Routes)
 	st := &state{
 		http: c.HTTP, trusted: c.Trusted, challenges: c.Challenges, unrouted: counters[""],
-		balancers: c.Balancers, healthPath: c.HealthPath, shared: c.shared(),
+		balancers: c.Balancers, healthPath: c.HealthPath, shared: isShared(&c),
 		certificates: followCertificates(old.certificates, c.Certificates),
 	}
 	st.table, st.routes = newTable(c.Routes)

@@ -90,7 +90,7 @@ func (s *Server) admit(ctx context.Context, p Port, tcp *net.TCPConn) {
 	st := s.state.Load()
 	remote, _ := tcp.RemoteAddr().(*net.TCPAddr)
 	c := &conn{TCPConn: tcp, server: s, peer: remote.AddrPort().Addr().Unmap().WithZone("")}
-	web := st.http && p.web()
+	web := st.http && p.IsWeb()
 	c.secure = p.Number == httpspec.PortHTTPS
 	c.ofBalancer = web && contains(st.balancers, c.peer)
 	switch {

@@ -83,7 +83,7 @@ func may() map[string][]string {
 func additions() map[string][]string {
 	return map[string][]string{
 		"proxy":     {"admin/cli/httpcmd", "admin/engine/proxyapi", "appliance/manager/certificates", "net/proxy", "pki/dns01"},
-		"volumes":   {"admin/cli/volumecmd", "admin/engine/volumeapi", "appliance/manager/volumes", "appliance/volumehost", "appliance/wire/volumerpc", "exec/restic", "exec/treesync", "exec/writes", "net/lease"},
+		"volumes":   {"admin/cli/volumecmd", "admin/engine/volumeapi", "appliance/manager/volumes", "appliance/volumehost", "appliance/wire/volumerpc", "exec/treesync", "exec/writes", "net/lease"},
 		"releases":  {"admin/cli/folders", "admin/cli/stackcmd", "admin/compose", "admin/engine/stackapi", "admin/engine/stackhistory", "admin/engine/stackplan", "admin/engine/stackstate", "admin/mounts", "admin/release", "appliance/manager/judge"},
 		"builder":   {"admin/engine/buildkitapi", "exec/builder"},
 		"migration": {"admin/cli/migrate", "appliance/migrateapi"},
@@ -92,24 +92,10 @@ func additions() map[string][]string {
 	}
 }
 
-// coreImports lists every import of an addition by a core package. Before you extend it, consider an interface in the
-// core package instead, which package appliance connects to the addition.
-func coreImports() map[string][]string {
-	return map[string][]string{
-		"admin/cli":                  {"admin/cli/historycmd", "admin/cli/httpcmd", "admin/cli/migrate", "admin/cli/stackcmd", "admin/cli/volumecmd", "admin/dashboard"},
-		"admin/engine":               {"admin/engine/buildkitapi", "admin/engine/proxyapi", "admin/engine/stackapi", "admin/engine/stackhistory", "admin/engine/stackplan", "admin/engine/stackstate", "admin/engine/volumeapi"},
-		"appliance":                  {"admin/dashboard", "admin/engine/volumeapi", "admin/mounts", "appliance/history/gather", "appliance/history/timeline", "appliance/history/usage", "appliance/migrateapi", "appliance/volumehost", "appliance/wire/volumerpc", "exec/builder", "exec/treesync", "net/lease", "net/proxy", "net/proxy/process"},
-		"appliance/dataplane":        {"net/proxy"},
-		"appliance/imagehost":        {"admin/engine/stackstate", "admin/release"},
-		"appliance/keeper":           {"net/lease"},
-		"appliance/manager":          {"appliance/manager/certificates", "appliance/manager/judge", "appliance/manager/volumes", "appliance/wire/volumerpc", "net/lease"},
-		"appliance/manager/forecast": {"appliance/manager/volumes"},
-		"appliance/openports":        {"net/proxy"},
-		"appliance/program":          {"appliance/migrateapi", "net/proxy/process"},
-		"appliance/status":           {"appliance/wire/volumerpc"},
-		"appliance/swarmbackup":      {"exec/restic", "exec/restic/backend"},
-		"exec/volumes":               {"exec/treesync"},
-	}
+// wiring lists the packages that assemble the binary from the core and the additions. Any other core package declares
+// an interface for what it needs from an addition.
+func wiring() []string {
+	return []string{"appliance", "appliance/program", "appliance/manager", "admin/engine", "admin/cli"}
 }
 
 // top is everything that may lie at the top of the tree, beside dot files.
@@ -232,29 +218,18 @@ func isAddition(pkg string) bool {
 	return false
 }
 
-func TestLayout_TheCoreImportsOnlyListedAdditions(t *testing.T) {
+func TestLayout_OnlyWiringImportsAdditions(t *testing.T) {
 	t.Chdir(root)
 	forTests := regexp.MustCompile(`test(/|$)`)
-	unused := coreImports()
 	for _, p := range packages(t) {
 		from := strings.TrimPrefix(p.ImportPath, module+"/")
-		if isAddition(from) || forTests.MatchString(from) {
+		if isAddition(from) || slices.Contains(wiring(), from) || forTests.MatchString(from) {
 			continue
 		}
 		for _, imp := range p.Imports {
-			to, ours := strings.CutPrefix(imp, module+"/")
-			if !ours || !isAddition(to) {
-				continue
+			if to, ours := strings.CutPrefix(imp, module+"/"); ours && isAddition(to) {
+				t.Errorf("the core package %s imports the addition %s: declare an interface instead, and connect it in one of %v", from, to, wiring())
 			}
-			if !slices.Contains(unused[from], to) {
-				t.Errorf("the core package %s imports the addition %s: remove the import, or add it to coreImports", from, to)
-			}
-			unused[from] = slices.DeleteFunc(unused[from], func(listed string) bool { return listed == to })
-		}
-	}
-	for from, imports := range unused {
-		if len(imports) > 0 {
-			t.Errorf("%s no longer imports %v: remove that from coreImports", from, imports)
 		}
 	}
 }

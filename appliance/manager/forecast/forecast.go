@@ -25,10 +25,16 @@ import (
 	"skep/store/volumes"
 )
 
+// Foresee returns what the leader would do with the swarm's volumes when the node lost has just gone down in s, and by
+// volume ID why a volume would not fail over. missing is [Facts.Missing].
+type Foresee func(s *store.Snapshot, lost string, missing map[string][]string, now time.Time) (tx *store.Tx, held map[string]string)
+
 // Facts are the swarm's state, and what only the leader's memory has.
 type Facts struct {
 	State *store.Snapshot
 	Now   time.Time
+	// Foresee stands in for the leader's loop of swarm volumes, which cannot run without nodes.
+	Foresee Foresee
 	// Images has the images of services, by the name in their specs. One that no node has is taken to be in a registry.
 	Images map[string]Image
 	// Unreached has the names of the managers that a node cannot connect to, by its ID.

@@ -14,6 +14,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/appliance/manager/rebalancer"
+	leader "skep/appliance/manager/volumes"
 	"skep/store"
 	"skep/store/labelspec"
 	"skep/store/object"
@@ -148,6 +149,7 @@ func database(v object.Volume, options ...option) setup {
 func (s *testSwarm) forecast(state *store.Snapshot, node string) string {
 	f := s.facts
 	f.State, f.Now = state, s.now
+	f.Foresee = leader.Foresee
 	n, _ := state.Nodes.Get(node)
 	l, err := IfLost(s.tb.Context(), f, n)
 	if err != nil {
@@ -271,7 +273,7 @@ func TestIfLost_OnlyTasksThatMoveLeaveDataBehind(t *testing.T) {
 		for _, do := range tt.with {
 			do(s)
 		}
-		l, err := IfLost(t.Context(), Facts{State: s.Snapshot(), Now: s.now}, s.node("m1"))
+		l, err := IfLost(t.Context(), Facts{State: s.Snapshot(), Now: s.now, Foresee: leader.Foresee}, s.node("m1"))
 		if got := strings.Join(l.LeftBehind, " "); err != nil || got != tt.want {
 			t.Errorf("%s: got %q, %v; want %q", name, got, err, tt.want)
 		}

@@ -13,7 +13,6 @@ import (
 	"skep/appliance/manager/loop"
 	"skep/appliance/manager/orchestrator"
 	"skep/appliance/manager/scheduler"
-	"skep/appliance/manager/volumes"
 	"skep/store"
 	"skep/store/object"
 )
@@ -38,7 +37,7 @@ func (l *loss) simulate(ctx context.Context) error {
 	}
 	l.held = map[string]string{}
 	for _, n := range l.down {
-		tx, held := volumes.Foresee(f.Snapshot(), n.ID, l.Missing, l.Now)
+		tx, held := l.Foresee(f.Snapshot(), n.ID, l.Missing, l.Now)
 		maps.Copy(l.held, held)
 		if _, err := f.Propose(ctx, tx); err != nil {
 			return err

@@ -10,6 +10,7 @@ import (
 	"skep/appliance/manager/allocator"
 	"skep/appliance/manager/orchestrator"
 	"skep/appliance/manager/scheduler"
+	leader "skep/appliance/manager/volumes"
 	"skep/store"
 	"skep/store/cron"
 	"skep/store/object"
@@ -127,7 +128,7 @@ func BenchmarkIfLost(b *testing.B) {
 		}
 		s.service(fmt.Sprint("s", i), 10, options...)
 	}
-	f := Facts{State: s.Snapshot(), Now: s.now}
+	f := Facts{State: s.Snapshot(), Now: s.now, Foresee: leader.Foresee}
 	if running := f.State.CountStates()[swarm.TaskStateRunning]; running != 1000 {
 		b.Fatalf("%d tasks run", running)
 	}

@@ -26,6 +26,7 @@ import (
 	"skep/admin/problems"
 	"skep/appliance/hostos"
 	"skep/appliance/imagehost"
+	leader "skep/appliance/manager/volumes"
 	"skep/appliance/nodeapi"
 	"skep/appliance/status"
 	"skep/appliance/volumehost"
@@ -97,6 +98,7 @@ func (m *machine) boot() {
 	}
 	config.MachineRoutes = nodeapi.Forecasts{
 		State: &swarmstate.State{Swarm: config.Swarm, Logger: p.logger}, Leading: func() error { return nil }, Index: noImages{},
+		Foresee: leader.Foresee,
 		Reports: func(context.Context) problems.Reports { return problems.Reports{} },
 		// All simulated machines have the same paths, and there is no DNS.
 		MissingPaths: func(context.Context, *store.Snapshot, ...*object.Service) map[string][]string { return nil },

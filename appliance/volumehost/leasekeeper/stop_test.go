@@ -1,4 +1,4 @@
-package keeper
+package leasekeeper
 
 import (
 	"net/netip"

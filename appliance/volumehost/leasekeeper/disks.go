@@ -1,9 +1,9 @@
-package keeper
+package leasekeeper
 
 import (
 	"context"
 	"path/filepath"
-	"sync/atomic"
+	"sync"
 	"time"
 
 	"skep/appliance/status"
@@ -25,8 +25,9 @@ type homeDisks struct {
 
 type diskWatch struct {
 	status.DirWatch
-	job
-	needed bool
+	cancel  context.CancelFunc
+	running sync.WaitGroup
+	needed  bool
 }
 
 // watchHomes tells the leases about failed disks, and releases those that the leader has dismissed, until ctx ends.
@@ -74,7 +75,9 @@ func (h *homeDisks) failedSince(ctx context.Context, dir string, eager bool) int
 	w := h.watches[dir]
 	if w == nil {
 		w = &diskWatch{DirWatch: status.DirWatch{Path: dir, Eager: eager}}
-		w.set(ctx, true, func() func(context.Context) error { return w.Run })
+		watching, cancel := context.WithCancel(ctx)
+		w.cancel = cancel
+		w.running.Go(func() { _ = w.Run(watching) }) // it ends only with its context
 		h.watches[dir] = w
 	}
 	w.needed = true
@@ -85,31 +88,10 @@ func (h *homeDisks) failedSince(ctx context.Context, dir string, eager bool) int
 func (h *homeDisks) dropUnneeded() {
 	for dir, w := range h.watches {
 		if !w.needed {
-			w.stop()
+			w.cancel()
+			w.running.Wait()
 			delete(h.watches, dir)
 		}
 		w.needed = false
 	}
-}
-
-// volumesDisk watches the directory of all volumes while the node's process is away.
-type volumesDisk struct {
-	job
-	watch atomic.Pointer[status.DirWatch]
-}
-
-func (d *volumesDisk) follow(ctx context.Context, runDir string, away bool) {
-	d.set(ctx, away, func() func(context.Context) error {
-		w := &status.DirWatch{Path: filepath.Join(filepath.Dir(runDir), "volumes")}
-		d.watch.Store(w)
-		return w.Run
-	})
-	if !away {
-		d.watch.Store(nil)
-	}
-}
-
-func (d *volumesDisk) failed() bool {
-	w := d.watch.Load()
-	return w != nil && w.FailedSince() != 0
 }
