@@ -10,6 +10,7 @@ import (
 
 	"skep/exec/filetree"
 	"skep/store/object"
+	"skep/store/warning"
 )
 
 // A release is one deploy or rollback of a stack. The client submits the specs of the services, a manager plans and
@@ -38,6 +39,9 @@ type ReleaseRequest struct {
 	Commit string `json:",omitempty"`
 	// Advice has the client's warnings about the file. The reply has those that the last deploy did not have.
 	Advice []string `json:",omitempty"`
+	// Warnings is Advice with a code for each warning, by which the server recognises one whose text has changed. If it
+	// is set, the server ignores Advice.
+	Warnings warning.List `json:",omitempty"`
 	// BuiltIDs has the ID of each image in Built, because another build may have taken its name since.
 	BuiltIDs map[string]string `json:",omitempty"`
 	// StopJobs ends running migrations, instead of waiting for them.

@@ -12,6 +12,7 @@ import (
 	"github.com/moby/moby/api/types/volume"
 
 	"skep/store/object"
+	"skep/store/warning"
 )
 
 // Before a stack is deployed, a manager can show what the deploy would change. The client sends the Compose file in a
@@ -76,7 +77,9 @@ type StackNotes struct {
 // StackObjects are what a Compose file describes, each list sorted by name. Services refer
 // to other objects by name only.
 type StackObjects struct {
-	StackNotes
+	// Files is that of [StackNotes].
+	Files    map[string]bool
+	Warnings warning.List `json:"-"`
 	Networks []network.CreateRequest
 	Secrets  []swarm.SecretSpec
 	Configs  []swarm.ConfigSpec

@@ -16,6 +16,7 @@ import (
 
 	"skep/store/labelspec"
 	"skep/store/object"
+	"skep/store/warning"
 )
 
 // An anonymous volume is a mount without a source, or a path that the image declares with VOLUME. Compose hands it
@@ -91,7 +92,7 @@ func (r *anonymous) anonymousTargets(s *types.ServiceConfig, image *declared) (t
 			}
 		}
 	case image.err != nil:
-		r.warn(keyPath{"services", s.Name, "image"}, "cannot inspect the image, so if it declares volumes, their data is lost whenever the task is replaced: %v", image.err)
+		r.warn(keyPath{"services", s.Name, "image"}, warning.ImageNotInspected, "cannot inspect the image, so if it declares volumes, their data is lost whenever the task is replaced: %v", image.err)
 	}
 	var options container.HostConfig
 	_ = labelspec.Apply(s.Labels, &container.Config{}, &options) // the swarm refuses a wrong label
@@ -136,14 +137,14 @@ func (r *anonymous) nameVolume(s *types.ServiceConfig, target string) {
 			"define that volume as external and mount it there, or mount a tmpfs there if the data need not be kept", target, first)
 		return
 	case overlaps:
-		r.warn(at, emptied+", because the new container starts while the old one still runs", target)
+		r.warnOfItem(at, target, warning.AnonymousVolumeOverlaps, emptied+", because the new container starts while the old one still runs", target)
 		return
 	case ofSwarm || local: // a volume of that name exists already, and the service gets its data back
 	case wasAnonymous && r.keepsTask(s, target, deployedMount): // naming the volume would replace the task, and lose its data
-		r.warn(at, emptied+". To keep its data, mount a named volume there, and copy the files to it", target)
+		r.warnOfItem(at, target, warning.AnonymousVolumeKept, emptied+". To keep its data, mount a named volume there, and copy the files to it", target)
 		return
 	case wasAnonymous:
-		r.warn(at, "the data that its current task has at %s is lost when that task is replaced, because the volume is kept only from this deploy on", target)
+		r.warnOfItem(at, target, warning.AnonymousVolumeNamed, "the data that its current task has at %s is lost when that task is replaced, because the volume is kept only from this deploy on", target)
 	}
 	config := types.VolumeConfig{Name: name + perSlot}
 	switch {

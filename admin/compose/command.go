@@ -5,6 +5,8 @@ import (
 
 	"github.com/google/shlex"
 	"github.com/mattn/go-shellwords"
+
+	"skep/store/warning"
 )
 
 // splitCommands splits each command and entrypoint that is written as one string into a list, with the parser that
@@ -24,7 +26,7 @@ func splitCommands(r *report, tree map[string]any) {
 			return
 		}
 		if parser.Position >= 0 { // the parser has stopped at a shell operator
-			r.warn(at, "it is not run by a shell, so it is cut off at the first ; & | < or > outside of quotes, as in Docker Compose: to run all of it, write sh -c '...'")
+			r.warn(at, warning.CommandCutOff, "it is not run by a shell, so it is cut off at the first ; & | < or > outside of quotes, as in Docker Compose: to run all of it, write sh -c '...'")
 		}
 		list := make([]any, len(words))
 		for i, word := range words {
@@ -41,7 +43,7 @@ func warnOfComments(r *report, tree map[string]any) {
 		line, _ := service[at.key()].(string)
 		kept, _ := shlex.Split(line) // the loader reports a mistake
 		if all, _ := shlex.Split(strings.ReplaceAll(line, "#", "_")); len(all) > len(kept) {
-			r.warn(at, "a word begins with #, so the rest of its line is dropped: put the word in quotes, or, %s", howToSwitch)
+			r.warn(at, warning.CommandHasComment, "a word begins with #, so the rest of its line is dropped: put the word in quotes, or, %s", howToSwitch)
 		}
 	})
 }

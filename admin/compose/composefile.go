@@ -2,11 +2,11 @@ package compose
 
 import (
 	"cmp"
-	"slices"
 
 	"github.com/docker/cli/cli/compose/types"
 
 	"skep/admin/api"
+	"skep/store/warning"
 )
 
 // Source is a Compose file. Its name is for messages, and may be empty.
@@ -67,8 +67,7 @@ type Project struct {
 	Notes, News []string
 	// Specification is set if the files were read by the Compose Specification.
 	Specification bool
-	// Warnings are shown only at the first deploy to which they apply. Alerts are shown at every deploy.
-	Warnings, Alerts []string
+	Warnings      warning.List
 	// KindNote names the stack's kind, if this deploy decides or changes it.
 	KindNote string
 	// KeepImages has the full names of the services that keep their image until the file names another.
@@ -118,11 +117,10 @@ func (r *reader) finish(err error) (Project, error) {
 	}
 	r.translate()
 	r.out.KindNote = kindNote(r.Options, r.out)
-	r.out.Alerts = append(r.out.Alerts, r.report.alerts...)
 	r.out.Unset = sortedKeys(r.documents.uses.unset)
 	r.out.Emptied = r.emptied()
 	r.out.Supplied = r.supplied()
 	r.out.OptionalEnvFiles = r.optionalEnvFiles()
-	r.out.Warnings = slices.Compact(slices.Sorted(slices.Values(r.report.warnings)))
+	r.out.Warnings = r.report.sortedWarnings()
 	return r.out, cmp.Or(r.budget.spend(0), r.report.failed())
 }

@@ -6,6 +6,8 @@ import (
 	"maps"
 	"path/filepath"
 	"strings"
+
+	"skep/store/warning"
 )
 
 // scopeMark is the key under which an entry of env_file has its index in [documents.scopes].
@@ -109,7 +111,7 @@ func (r envFiles) envFile(entry any, at keyPath, known map[string]string) (map[s
 	values, err := r.disk.rawEnv(name, optional, r.top.variables)
 	for _, key := range sortedKeys(values) {
 		if strings.IndexAny(values[key], `"'`) == 0 {
-			r.warn(at, "the quotes are part of the value of %s, as with docker stack deploy: %s", key, howToSwitch)
+			r.warnOfItem(at, key, warning.QuotesInEnvFile, "the quotes are part of the value of %s, as with docker stack deploy: %s", key, howToSwitch)
 			break
 		}
 	}

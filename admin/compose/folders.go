@@ -4,6 +4,8 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"skep/store/warning"
 )
 
 // The nodes of a swarm do not have a project's local paths, such as ./data, so "skep stack deploy" turns each into
@@ -18,7 +20,7 @@ type Relative struct {
 	// FromHome is set if it begins with ~.
 	FromHome bool
 	// Warnings are the entries of [Project.Warnings] that apply only if the path remains a bind mount.
-	Warnings []string
+	Warnings warning.List
 }
 
 // Folder is the entry for one path in the section x-skep.
@@ -104,7 +106,7 @@ func (r paths) warnOfRelativeBinds(tree map[string]any) {
 				source, written = r.top.resolve(text(long["source"])), item
 			}
 			if written != nil {
-				r.warn(at.to(itemKey(written)), "%s must exist on the node that runs the task: it is neither copied nor created", source)
+				r.warn(at.to(itemKey(written)), warning.RelativeBind, "%s must exist on the node that runs the task: it is neither copied nor created", source)
 				warnings := append(r.relative[source].Warnings, r.warnings[len(r.warnings)-1])
 				r.relative[source] = Relative{FromHome: strings.HasPrefix(text(written), "~"), Warnings: warnings}
 			}

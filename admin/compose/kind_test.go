@@ -158,8 +158,9 @@ func TestRule2_IsolationIsNeverDropped(t *testing.T) {
 			o := optionsFor(tt.kind, "services: {"+tt.service+": {image: a, network_mode: "+mode+"}}")
 			o.Swarm.LastFile = func() string { return tt.lastFile }
 			p, err := Load(o)
-			if (err == nil) != tt.onlyWarns || !strings.Contains(fmt.Sprint(err, p.Alerts), "network_mode") {
-				t.Errorf("%s, %s: got %v and %q", name, mode, err, p.Alerts)
+			always, _ := p.Warnings.Split()
+			if (err == nil) != tt.onlyWarns || !strings.Contains(fmt.Sprint(err, always), "network_mode") {
+				t.Errorf("%s, %s: got %v and %q", name, mode, err, always)
 			}
 		}
 	}

@@ -8,6 +8,8 @@ import (
 	"strings"
 
 	"github.com/docker/cli/cli/compose/types"
+
+	"skep/store/warning"
 )
 
 // Compose accepts names of services and networks that a swarm refuses. In a swarm, the name with the stack's prefix
@@ -52,7 +54,7 @@ func fitNetworks(r *report, networks map[string]types.NetworkConfig, prefix stri
 		case taken[fit]:
 			r.fail(at, collidesText, fit)
 		default:
-			r.warn(at, renamedText, fit)
+			r.warn(at, warning.Renamed, renamedText, fit)
 			taken[fit] = true
 			n.Name = fit
 			networks[key] = n
@@ -77,7 +79,7 @@ func fitServices(r *report, services types.Services, prefix string) (written map
 		case taken[fit]:
 			r.fail(at, collidesText, prefix+fit)
 		default:
-			r.warn(at, renamedText, prefix+fit)
+			r.warn(at, warning.Renamed, renamedText, prefix+fit)
 			// Later messages look the position up by the new name.
 			r.places.find(at[:1]).add(fit, r.places.find(at))
 			taken[fit] = true

@@ -5,6 +5,8 @@ import (
 	"strings"
 
 	"github.com/docker/cli/cli/compose/types"
+
+	"skep/store/warning"
 )
 
 // networks translates the networks of a stack, and the keys that put services on them.
@@ -135,7 +137,7 @@ func (r networks) tidyAliases(s *types.ServiceConfig) {
 		}
 		n.Aliases = unique(n.Aliases)
 		if target := r.config.Networks[name].Name; (target == "host" || target == "bridge") && len(n.Aliases) > 0 {
-			r.warn(keyPath{"services", s.Name, "networks", name}, "aliases are not supported on the network %s", target)
+			r.warn(keyPath{"services", s.Name, "networks", name}, warning.AliasesIgnored, "aliases are not supported on the network %s", target)
 			n.Aliases = nil
 		}
 	}

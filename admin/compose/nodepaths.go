@@ -1,7 +1,6 @@
 package compose
 
 import (
-	"fmt"
 	slash "path"
 	"slices"
 	"strings"
@@ -11,6 +10,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/exec/dockerpath"
+	"skep/store/warning"
 )
 
 const (
@@ -31,7 +31,7 @@ func IsZoneFile(source string) bool {
 // Docker's socket with Skep's, and excludes the nodes that lack a path. A deployment that cannot ask the nodes, such
 // as an operator's, would undo all that. So these three adjustments are copied from running, which has the deployed
 // specs by name. The warnings name the mounts that are dropped.
-func (p Project) KeepNodePaths(running map[string]swarm.ServiceSpec) (warnings []string) {
+func (p Project) KeepNodePaths(running map[string]swarm.ServiceSpec) (warnings warning.List) {
 	for i := range p.Config.Services {
 		s := &p.Config.Services[i]
 		deployed := running[p.Name+"_"+s.Name].TaskTemplate
@@ -47,7 +47,8 @@ func (p Project) KeepNodePaths(running map[string]swarm.ServiceSpec) (warnings [
 		isLeftOut := func(v types.ServiceVolumeConfig) bool { return IsZoneFile(v.Source) && sourceAt(v.Target) == "" }
 		for _, v := range s.Volumes {
 			if isLeftOut(v) {
-				warnings = append(warnings, fmt.Sprintf("service %s currently runs without the time zone file %s, and the nodes may not have it, so it is not mounted: set the environment variable TZ instead", s.Name, v.Source))
+				warnings = append(warnings, warning.Once(warning.TimeZoneNotMounted, s.Name+" "+v.Source,
+					"service %s currently runs without the time zone file %s, and the nodes may not have it, so it is not mounted: set the environment variable TZ instead", s.Name, v.Source))
 			}
 		}
 		s.Volumes = slices.DeleteFunc(s.Volumes, isLeftOut)

@@ -17,6 +17,7 @@ import (
 	"github.com/moby/moby/client"
 
 	"skep/admin/api"
+	"skep/store/warning"
 )
 
 // objectsReader converts the Compose file of one request into services, networks, secrets and configs.
@@ -47,7 +48,7 @@ func ReadObjectsWith(ctx context.Context, name string, req api.StackRequest, ada
 	r.out.Files = map[string]bool{}
 	config, err := r.load(adapt)
 	if err != nil && r.lacksFiles() { // which may be the cause
-		return api.StackObjects{StackNotes: r.out.StackNotes}, nil
+		return api.StackObjects{Files: r.out.Files, Warnings: r.out.Warnings}, nil
 	}
 	if err != nil {
 		return api.StackObjects{}, err
@@ -60,7 +61,7 @@ func ReadObjectsWith(ctx context.Context, name string, req api.StackRequest, ada
 		return api.StackObjects{}, ErrTooLarge
 	}
 	if r.lacksFiles() {
-		return api.StackObjects{StackNotes: r.out.StackNotes}, nil
+		return api.StackObjects{Files: r.out.Files, Warnings: r.out.Warnings}, nil
 	}
 	return r.out, nil
 }
@@ -80,7 +81,7 @@ func (r *objectsReader) load(adapt func(*Project) error) (*types.Config, error) 
 		return nil, err
 	}
 	r.inline = p.Inline
-	r.out.Warnings = slices.Concat(p.Alerts, p.Warnings)
+	r.out.Warnings = p.Warnings.OnceLast()
 	r.out.Unset = p.Unset
 	r.out.KeepImages = slices.Concat(r.req.KeepImages, p.KeepImages)
 	r.out.Inactive = slices.Concat(r.req.Inactive, p.Inactive)
@@ -92,7 +93,8 @@ func (r *objectsReader) load(adapt func(*Project) error) (*types.Config, error) 
 		if !b.Named {
 			return nil, fmt.Errorf("%s: %s", b.Place, advice)
 		}
-		r.out.Warnings = append(r.out.Warnings, fmt.Sprintf("%s: the service uses the existing image %s, because %s", b.Place, b.Image, advice))
+		r.out.Warnings = append(r.out.Warnings, warning.Once(warning.ImageNotBuilt, b.Service+" "+b.Image,
+			"%s: the service uses the existing image %s, because %s", b.Place, b.Image, advice))
 	}
 	return p.Config, nil
 }

@@ -10,6 +10,8 @@ import (
 
 	"github.com/docker/cli/cli/compose/types"
 	"github.com/moby/moby/api/types/network"
+
+	"skep/store/warning"
 )
 
 // maxPorts limits the ports of all services. The loader makes an entry for each port of a range.
@@ -95,7 +97,7 @@ func (r *portAddresses) splitLongPort(long map[string]any, at keyPath) binding {
 	}
 	if ports, err := network.ParsePortRange(b.published); err == nil {
 		if count(b.published) > 1 {
-			r.warn(at.to("published"), "only the first port of the range is published")
+			r.warn(at.to("published"), warning.PortRangeCut, "only the first port of the range is published")
 		}
 		long["published"], b.published = int(ports.Start()), fmt.Sprint(ports.Start())
 	}

@@ -4,10 +4,13 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 
 	"github.com/docker/cli/cli/compose/types"
 	"github.com/docker/go-units"
+
+	"skep/store/warning"
 )
 
 // maxFailures limits how many errors in the files are reported at once.
@@ -17,9 +20,9 @@ const maxFailures = 20
 // an error, so that the user sees all of them at once.
 type report struct {
 	// places has the positions of the keys in all files read so far.
-	places           *place
-	failures         []error
-	warnings, alerts []string
+	places   *place
+	failures []error
+	warnings warning.List
 	// lenient is set for a Swarm stack file. It makes [report.rejectInProject] only warn.
 	lenient bool
 }
@@ -32,16 +35,31 @@ func (r *report) fail(at keyPath, format string, args ...any) {
 	r.failures = append(r.failures, r.places.errorf(at, format, args...))
 }
 
-func (r *report) warn(at keyPath, format string, args ...any) {
-	r.warnings = append(r.warnings, r.places.name(at)+": "+fmt.Sprintf(format, args...))
+// warn adds a warning about a key that is shown once. Its subject is the key, wherever that is in the files.
+func (r *report) warn(at keyPath, code warning.Code, format string, args ...any) {
+	r.warnOfItem(at, "", code, format, args...)
+}
+
+// warnOfItem is [report.warn] for one of several things below a key, which each get a warning of their own.
+func (r *report) warnOfItem(at keyPath, item string, code warning.Code, format string, args ...any) {
+	r.warnings = append(r.warnings, warning.Once(code, at.to(item).subject(), "%s: %s", r.places.name(at), fmt.Sprintf(format, args...)))
+}
+
+// sortedWarnings returns the warnings, with those that are shown once sorted by their texts and without duplicates.
+func (r *report) sortedWarnings() warning.List {
+	always, once := r.warnings.Split()
+	slices.SortStableFunc(once, func(a, b warning.Warning) int { return cmp.Compare(a.Text, b.Text) })
+	return append(always, slices.CompactFunc(once, func(a, b warning.Warning) bool { return a.Text == b.Text })...)
 }
 
 // warnIgnored warns that a key is ignored. It is for keys that the stack works without.
-func (r *report) warnIgnored(at keyPath, why string) { r.warn(at, "it has no effect: %s", why) }
+func (r *report) warnIgnored(at keyPath, why string) {
+	r.warn(at, warning.KeyIgnored, "it has no effect: %s", why)
+}
 
 // warnAlways is like [report.warnIgnored], but the warning is shown at every deploy and not just the first.
 func (r *report) warnAlways(at keyPath, why string) {
-	r.alerts = append(r.alerts, r.places.name(at)+": it has no effect: "+why)
+	r.warnings = append(r.warnings, warning.New(warning.UnsafeKeyIgnored, at.subject(), "%s: it has no effect: %s", r.places.name(at), why))
 }
 
 // rejectInProject is for an unsupported key that the stack would not work without. It is an error in a Compose project.

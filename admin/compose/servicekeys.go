@@ -7,6 +7,8 @@ import (
 
 	"github.com/distribution/reference"
 	"github.com/docker/cli/cli/compose/types"
+
+	"skep/store/warning"
 )
 
 // serviceKeys has the keys of one service that Docker's converter does not use.
@@ -111,7 +113,7 @@ func (r serviceKeys) keepsImage() bool {
 	case policy == "missing", policy == "if_not_present":
 		return true
 	case policy == "never":
-		r.warn(at, "it is treated as 'missing': a node that does not have the image gets it from another node or from its registry")
+		r.warn(at, warning.PullPolicyChanged, "it is treated as 'missing': a node that does not have the image gets it from another node or from its registry")
 		return true
 	case policy == "daily", policy == "weekly", policy == "refresh", strings.HasPrefix(policy, "every_"):
 		r.warnIgnored(at, "every deploy looks up the tag in the registry, unless the policy is 'missing'")

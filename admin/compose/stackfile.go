@@ -11,6 +11,8 @@ import (
 	"github.com/docker/cli/cli/compose/loader"
 	"github.com/docker/cli/cli/compose/schema"
 	"github.com/docker/cli/cli/compose/types"
+
+	"skep/store/warning"
 )
 
 // readStackFiles reads the files as docker stack deploy does. It fails if that would.
@@ -93,8 +95,8 @@ func (r *reader) warnOfDotEnv() {
 		return !asked
 	})
 	if len(missed) > 0 {
-		r.report.warnings = append(r.report.warnings, name+" sets "+strings.Join(missed, ", ")+
-			", but is not read for a Swarm stack file: "+howToSwitch)
+		r.report.warnings = append(r.report.warnings, warning.Once(warning.DotEnvNotRead, strings.Join(missed, " "),
+			"%s sets %s, but is not read for a Swarm stack file: %s", name, strings.Join(missed, ", "), howToSwitch))
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/moby/moby/client/pkg/versions"
 
 	"skep/store/labelspec"
+	"skep/store/warning"
 )
 
 // translate adds to the loaded services what [reader.split] has taken from them.
@@ -86,7 +87,7 @@ func dropRepeated(r *report, s *types.ServiceConfig) {
 	s.Volumes = slices.DeleteFunc(s.Volumes, func(v types.ServiceVolumeConfig) bool {
 		left[v.Target]--
 		if left[v.Target] > 0 {
-			r.warn(keyPath{"services", s.Name, "volumes"}, "there are several mounts at %s, and only the last one is used", v.Target)
+			r.warnOfItem(keyPath{"services", s.Name, "volumes"}, v.Target, warning.DuplicateMount, "there are several mounts at %s, and only the last one is used", v.Target)
 		}
 		return left[v.Target] > 0
 	})

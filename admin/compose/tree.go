@@ -13,6 +13,9 @@ type keyPath []string
 
 func (p keyPath) to(keys ...string) keyPath { return slices.Concat(p, keys) }
 
+// subject returns the path as the subject of a warning.
+func (p keyPath) subject() string { return strings.ReplaceAll(strings.Join(p, "."), itemMark, "") }
+
 func (p keyPath) key() string { return p[len(p)-1] }
 
 // visit calls f for each key that matches one of the patterns, which are separated by spaces. A

@@ -4,8 +4,12 @@ import (
 	"errors"
 	"strings"
 
+	"path/filepath"
+
 	"github.com/compose-spec/compose-go/v2/template"
 	stacktemplate "github.com/docker/cli/cli/compose/template"
+
+	"skep/store/warning"
 )
 
 // read parses a file, and replaces its variables.
@@ -19,7 +23,7 @@ func (r *documents) read(source Source, variables map[string]string) (document, 
 		if r.isProject {
 			return d, errors.New(note)
 		}
-		r.report.warnings = append(r.report.warnings, note)
+		r.report.warnings = append(r.report.warnings, warning.Once(warning.SecondDocument, filepath.Base(source.Name), "%s", note))
 	}
 	if !r.verbatim {
 		in := interpolator{report: r.report, budget: r.budget, uses: r.uses, isProject: r.isProject, file: d.places, variables: variables}
@@ -132,7 +136,7 @@ func (in interpolator) lookup(name, s string, at keyPath) (string, bool) {
 	}
 	in.uses.unset[name] = true
 	if !reported {
-		in.report.warnings = append(in.report.warnings, in.file.find(at).String()+": variable "+name+" is not set, so it is empty")
+		in.report.warnings = append(in.report.warnings, warning.Once(warning.VariableUnset, name, "%s: variable %s is not set, so it is empty", in.file.find(at), name))
 	}
 	return "", true // or compose-go would log it too
 }

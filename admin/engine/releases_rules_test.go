@@ -14,6 +14,7 @@ import (
 	"skep/store"
 	"skep/store/labelspec"
 	"skep/store/object"
+	"skep/store/warning"
 )
 
 // change updates a service through Docker's API, and expects an error that contains refusal, or none.
@@ -154,7 +155,28 @@ func TestRule14_OperatingIsNotReleasing(t *testing.T) {
 	}
 }
 
-func TestRelease_RepeatsNoAdvice(t *testing.T) {
+func TestRelease_RecognisesAWarningThatWasReworded(t *testing.T) {
+	w := newReleaseSwarm(t)
+	ignored := func(key, text string) warning.Warning {
+		return warning.Warning{Code: warning.KeyIgnored, Subject: key, Text: text}
+	}
+	for i, tt := range []struct {
+		sent warning.List
+		want []string
+	}{
+		{sent: warning.List{ignored("web.tty", "it has no effect")}, want: []string{"it has no effect"}},
+		{sent: warning.List{ignored("web.tty", "it is ignored")}},
+		{sent: warning.List{ignored("web.tty", "it is ignored"), ignored("db.tty", "it is ignored")}, want: []string{"it is ignored"}},
+	} {
+		req := withKey("1", "key")
+		req.Warnings, req.Advice = tt.sent, tt.sent.Texts()
+		if got := w.request("releases", req).Warnings; !slices.Equal(got, tt.want) {
+			t.Errorf("deploy %d: got %q, want %q", i+1, got, tt.want)
+		}
+	}
+}
+
+func TestRelease_RepeatsNoAdviceWithoutCodes(t *testing.T) {
 	w := newReleaseSwarm(t)
 	for _, tt := range []struct{ advice, want []string }{
 		{advice: []string{"compose.yaml:3: one"}, want: []string{"compose.yaml:3: one"}},

@@ -133,7 +133,7 @@ func (w world) outcome(t *testing.T, text string) string {
 		t.Fatal(err)
 	}
 	lines, _ := p.Lines(in)
-	return strings.Join(strings.Fields(strings.Join(slices.Concat(lines, in.Project.Warnings, []string{string(file)}), " ")), " ")
+	return strings.Join(strings.Fields(strings.Join(slices.Concat(lines, in.Project.Warnings.Texts(), []string{string(file)}), " ")), " ")
 }
 
 func web(mounts string) string { return "services:\n  web: {image: web, volumes: [" + mounts + "]}\n" }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"path"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -13,6 +14,7 @@ import (
 	"skep/admin/compose"
 	"skep/store/labelspec"
 	"skep/store/object"
+	"skep/store/warning"
 )
 
 // Lines describes the plan. all has a line for each mount, and news only those that are newly decided or edited.
@@ -119,8 +121,8 @@ func (v *Named) outcome() string {
 	return "is a local volume on each node that runs its tasks"
 }
 
-func (in Input) warn(format string, args ...any) {
-	in.Project.Warnings = append(in.Project.Warnings, fmt.Sprintf(format, args...))
+func (in Input) warn(code warning.Code, subject, format string, args ...any) {
+	in.Project.Warnings = append(in.Project.Warnings, warning.Once(code, subject, format, args...))
 }
 
 // rewriteWarnings warns where the plan may be a surprise. It also removes the warnings that package compose gave
@@ -129,22 +131,23 @@ func rewriteWarnings(in Input, p Plan) {
 	for _, m := range p.Paths {
 		if m.As != object.MountBind || len(m.Nodes) > 0 {
 			obsolete := in.Project.Relative[m.Source].Warnings
-			in.Project.Warnings = slices.DeleteFunc(in.Project.Warnings, func(w string) bool { return slices.Contains(obsolete, w) })
+			in.Project.Warnings = slices.DeleteFunc(in.Project.Warnings, func(w warning.Warning) bool { return slices.Contains(obsolete, w) })
 		}
 		if expectsContent := m.As == object.MountFiles || m.looksLikeFile(); expectsContent && !m.Here.Exists && m.isCreated() {
-			in.warn("%s does not exist, so %s gets an empty directory at %s", m.Key, m.Service.Name, plain(m.Target))
+			in.warn(warning.MountSourceMissing, m.Service.Name+" "+m.Key, "%s does not exist, so %s gets an empty directory at %s", m.Key, m.Service.Name, plain(m.Target))
 		}
 	}
 	for _, source := range slices.Sorted(maps.Keys(in.Project.Folders)) {
 		if in.Checkout.Dir != "" && !slices.ContainsFunc(p.Paths, func(m *Path) bool { return m.Source == source }) {
-			in.warn("%s: it has no effect: no service mounts that path", in.Project.Folders[source].Place)
+			relative, _ := filepath.Rel(in.Checkout.Dir, source) // the same in every checkout
+			in.warn(warning.FolderNotMounted, cmp.Or(relative, source), "%s: it has no effect: no service mounts that path", in.Project.Folders[source].Place)
 		}
 	}
 	for _, v := range p.Named {
 		meantLocal := v.config.Labels[labelspec.Local] == "true" || v.config.External.External || slices.ContainsFunc(v.users, isGlobal)
 		isNewInStackFile := !in.Project.Specification && v.standingKind(in.Swarm) == ""
 		if isNewInStackFile && !meantLocal {
-			in.warn("volume %s is local, as in Docker: each node has its own, and its data never moves. For one volume that follows its tasks, "+
+			in.warn(warning.VolumeIsLocal, v.Name, "volume %s is local, as in Docker: each node has its own, and its data never moves. For one volume that follows its tasks, "+
 				"write volumes: {%s: {driver: skep}}, or once it has data, run 'skep volume adopt %[1]s --node NODE'", v.Name, v.key)
 		}
 	}
@@ -153,7 +156,7 @@ func rewriteWarnings(in Input, p Plan) {
 	i := slices.IndexFunc(p.Folders, func(v *Folder) bool { return !v.Exists && v.From == nil })
 	lacksAnswers := len(silent) > 0 && !in.Swarm.Restricted
 	if i >= 0 && lacksAnswers {
-		in.warn("cannot check which paths exist on %s. If the data of %s is there, add this to the Compose file: x-skep: {%[2]s: {as: bind}}", names(silent), p.Folders[i].Key)
+		in.warn(warning.PathsUnchecked, p.Folders[i].Key+" "+names(silent), "cannot check which paths exist on %s. If the data of %s is there, add this to the Compose file: x-skep: {%[2]s: {as: bind}}", names(silent), p.Folders[i].Key)
 	}
 	warnOfProtection(in)
 }
@@ -178,7 +181,7 @@ func warnOfProtection(in Input) {
 			runsWithIt := slices.ContainsFunc(services(in.Project), func(s *types.ServiceConfig) bool { return in.Swarm.runningOption(s, name, option) == value })
 			lacksOption := record.Exists && value != "" && record.Options[option] == ""
 			if lacksOption && runsWithIt {
-				in.warn("volume %s does not have the option %s, although the Compose file sets it: to turn it on again, run 'skep volume update %[1]s -o %[2]s=%[3]s'", name, option, value)
+				in.warn(warning.VolumeOptionOff, name+" "+option, "volume %s does not have the option %s, although the Compose file sets it: to turn it on again, run 'skep volume update %[1]s -o %[2]s=%[3]s'", name, option, value)
 			}
 		}
 	}

@@ -2,7 +2,6 @@ package release
 
 import (
 	"cmp"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -13,6 +12,7 @@ import (
 	"skep/store/labelspec"
 	"skep/store/object"
 	"skep/store/rollout"
+	"skep/store/warning"
 )
 
 // Planning compares the wanted services of a stack with those that run, and gives each service one step: create,
@@ -46,9 +46,8 @@ type Planned struct {
 	// Changes has, by service, the fields that its step changes.
 	Changes map[string][]api.StackChange
 	// Notes tell the user about choices that Skep has made, and Warnings about possible mistakes.
-	Notes, Warnings []string
-	// Advice is the subset of Warnings that would be the same at every deploy of this file.
-	Advice []string
+	Notes    []string
+	Warnings warning.List
 	// Updates is the stack's next [object.Decisions.Updates].
 	Updates map[string]object.UpdateDefaults
 	// ids has the IDs of the existing services, by name.
@@ -120,7 +119,7 @@ func (p *planner) addOthers(wanted []swarm.ServiceSpec) (removed []string) {
 			continue
 		case slices.Contains(p.want.Inactive, step.Name): // the file has it, so it stays
 			if p.want.Prune {
-				p.warn("service %s keeps running: its profile is not active, and --prune removes only services that are not in the file. "+
+				p.warn(warning.InactiveServiceKept, step.Name, "service %s keeps running: its profile is not active, and --prune removes only services that are not in the file. "+
 					"To remove it, run 'skep service rm %[1]s'", step.Name)
 			}
 		case !isRollback && p.want.Prune, isRollback && p.wasAddedByFile(step.Name):
@@ -128,7 +127,7 @@ func (p *planner) addOthers(wanted []swarm.ServiceSpec) (removed []string) {
 			removed = append(removed, step.Name)
 			continue
 		case !isRollback:
-			p.advise("service %s is not in the Compose file and keeps running", step.Name)
+			p.Warnings = append(p.Warnings, warning.Once(warning.ServiceNotInFile, step.Name, "service %s is not in the Compose file and keeps running", step.Name))
 		}
 		p.Release.Steps = append(p.Release.Steps, step)
 	}
@@ -159,7 +158,7 @@ func (p *planner) add(spec swarm.ServiceSpec) {
 	}
 	step.MustAnswer = p.mustListen(&spec)
 	if why := p.now.whyUnschedulable(&step); why != "" {
-		p.warn("service %s: %s. The release waits for a node, and stops no task until then", step.Name, why)
+		p.warn(warning.WaitsForNode, step.Name, "service %s: %s. The release waits for a node, and stops no task until then", step.Name, why)
 	}
 	p.Changes[step.Name] = changes
 	p.Release.Steps = append(p.Release.Steps, step)
@@ -186,11 +185,11 @@ func (p *planner) changes(step *object.ReleaseStep, live *swarm.Service) []api.S
 // warnOfUndoing warns of the manual changes to a service that are lost when it is reset to match the Compose file.
 func (p *planner) warnOfUndoing(live *swarm.Service, spec *swarm.ServiceSpec) {
 	if undone := p.now.undoneBy(p.last, live, spec); len(undone) > 0 {
-		p.warn("service %s is reset to match the Compose file, which undoes %s", spec.Name, joinWithAnd(undone))
+		p.warn(warning.ChangesUndone, spec.Name, "service %s is reset to match the Compose file, which undoes %s", spec.Name, joinWithAnd(undone))
 	}
 	lastDeploy := LastOfFile(p.now.upTo(p.last))
 	if lastDeploy != nil && p.now.hasOtherCode(lastDeploy, live) {
-		p.warn("service %s was changed by other commands since release %d, and is now reset to match the Compose file", spec.Name, lastDeploy.Number)
+		p.warn(warning.ChangesUndone, spec.Name, "service %s was changed by other commands since release %d, and is now reset to match the Compose file", spec.Name, lastDeploy.Number)
 	}
 }
 
@@ -250,18 +249,12 @@ func (p *planner) warnOfVariables() {
 		if slices.Contains(supplied[".env"], name) {
 			question = ": is .env missing?"
 		}
-		p.warn("variable %s is not set, but was set for the last deploy%s", name, question)
+		p.warn(warning.VariableDropped, name, "variable %s is not set, but was set for the last deploy%s", name, question)
 	}
 }
 
-func (p *planner) warn(format string, args ...any) {
-	p.Warnings = append(p.Warnings, fmt.Sprintf(format, args...))
-}
-
-// advise adds a warning that is also [Planned.Advice].
-func (p *planner) advise(format string, args ...any) {
-	p.warn(format, args...)
-	p.Advice = append(p.Advice, fmt.Sprintf(format, args...))
+func (p *planner) warn(code warning.Code, subject, format string, args ...any) {
+	p.Warnings = append(p.Warnings, warning.New(code, subject, format, args...))
 }
 
 // inOrder sorts specs by name, but puts each after its dependencies.

@@ -11,6 +11,7 @@ import (
 
 	"skep/store/labelspec"
 	"skep/store/object"
+	"skep/store/warning"
 )
 
 // A rollback restores the specs of an earlier release (a stored deploy), and never data. The mounts in those specs may
@@ -51,7 +52,7 @@ func (p *planner) withCurrentData(spec swarm.ServiceSpec) swarm.ServiceSpec {
 			mounts[i] = present
 			dropExclusions(&spec, &live.Spec)
 		case holdsData(present):
-			p.warn("service %s no longer mounts %s at %s: the data that it wrote there is kept, but the service no longer sees it", spec.Name, present.Source, present.Target)
+			p.warn(warning.MountDropped, spec.Name+" "+present.Target, "service %s no longer mounts %s at %s: the data that it wrote there is kept, but the service no longer sees it", spec.Name, present.Source, present.Target)
 		}
 	}
 	return spec

@@ -12,6 +12,7 @@ import (
 	"skep/store/datapath"
 	"skep/store/labelspec"
 	"skep/store/object"
+	"skep/store/warning"
 )
 
 // Updating a job runs it again, which is not always wanted: a database migration should run for a new image, but not
@@ -57,7 +58,7 @@ func (p *planner) jobChanges(step *object.ReleaseStep, live *swarm.Service, chan
 		return nil
 	}
 	if isStopped {
-		p.warn("job %s is still running, and will be stopped", step.Name)
+		p.warn(warning.JobStopped, step.Name, "job %s is still running, and will be stopped", step.Name)
 	}
 	// Only the leader can update a job without running it. An earlier release shows that the swarm stores releases,
 	// and so that the leader sends this one.
@@ -89,7 +90,7 @@ func (p *planner) warnOfUnseenFiles() {
 		})
 		hasUntrackedFiles := i >= 0 && c.Labels[labelspec.JobInputs] == ""
 		if hasUntrackedFiles && isNeeded {
-			p.warn("job %s is unchanged, and does not run. If its files in %s have changed, run it with 'skep service update --force %[1]s'", job.Name, c.Mounts[i].Source)
+			p.warn(warning.JobFilesUnseen, job.Name, "job %s is unchanged, and does not run. If its files in %s have changed, run it with 'skep service update --force %[1]s'", job.Name, c.Mounts[i].Source)
 		}
 	}
 }
@@ -124,7 +125,7 @@ func (p *planner) rollbackSpec(old *object.ReleaseStep) swarm.ServiceSpec {
 		return restored
 	}
 	if t := groupTasks(live, p.now.tasksOf(live), 0); !isJob && len(t.pending)+len(t.running) > 0 {
-		p.warn("service %s has not finished, so it runs again with its spec from release %d", old.Name, p.want.BackTo.Number)
+		p.warn(warning.UnfinishedRunsAgain, old.Name, "service %s has not finished, so it runs again with its spec from release %d", old.Name, p.want.BackTo.Number)
 		return restored
 	}
 	p.Notes = append(p.Notes, old.Name+" has already run to completion, so it is not rolled back")

@@ -66,7 +66,7 @@ func TestPlan_TouchesOnlyWhatDiffers(t *testing.T) {
 			if actions(got.Release) != tt.steps {
 				t.Errorf("got %s, want %s", actions(got.Release), tt.steps)
 			}
-			warnings := strings.Join(got.Warnings, "\n")
+			warnings := strings.Join(got.Warnings.Texts(), "\n")
 			if !strings.Contains(warnings, tt.warning) || tt.warning == "" && warnings != "" || strings.Contains(warnings, "DROPPED") || strings.Contains(warnings, "NEVER") {
 				t.Errorf("warnings %q, want %q", warnings, tt.warning)
 			}

@@ -1,7 +1,6 @@
 package homes
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 
@@ -9,25 +8,27 @@ import (
 	"skep/store/labelspec"
 	"skep/store/object"
 	swarmvolumes "skep/store/volumes"
+	"skep/store/warning"
 )
 
 // overlapping returns a warning for each volume or directory to which the old and the new task of a service would
 // both write during an update. It is no refusal, because Docker allows it, and some programs can share their files.
-func overlapping(s *store.Snapshot, svc *object.Service) (all []string) {
+func overlapping(s *store.Snapshot, svc *object.Service) (all warning.List) {
 	// Skep itself stops some services first, whatever their spec says.
 	startsFirst := swarmvolumes.StartsFirst(svc) && swarmvolumes.StopsFirst(s, svc) == ""
 	if !startsFirst || object.IsJob(svc.Spec.Mode) {
 		return nil
 	}
 	for _, name := range unguarded(s, svc) {
-		all = append(all, fmt.Sprintf("with start-first, the old and the new task of service %s both write to %s, which corrupts most databases: "+
-			"unless they can share their files, use the order stop-first for updates and rollbacks", svc.Spec.Name, labelspec.DescribeData(name)))
+		all = append(all, warning.New(warning.WritersOverlap, svc.Spec.Name+" "+name,
+			"with start-first, the old and the new task of service %s both write to %s, which corrupts most databases: "+
+				"unless they can share their files, use the order stop-first for updates and rollbacks", svc.Spec.Name, labelspec.DescribeData(name)))
 	}
 	return all
 }
 
 // scalingUp returns a warning for each volume or directory that has had one writer, and would get replicas with draft.
-func scalingUp(s *store.Snapshot, draft *object.Service) (all []string) {
+func scalingUp(s *store.Snapshot, draft *object.Service) (all warning.List) {
 	old, exists := s.Services.Get(draft.ID)
 	hadOneTask := exists && single(old) && !object.ScaledToZero(&old.Spec)
 	if !hadOneTask || single(draft) {
@@ -37,8 +38,9 @@ func scalingUp(s *store.Snapshot, draft *object.Service) (all []string) {
 	for _, name := range unguarded(s, old) {
 		staysLocal := slices.Contains(Volumes(&draft.Spec.TaskTemplate), name) && !isAnywhere(name)
 		if isPerSlot := strings.Contains(name, ".Task.Slot"); staysLocal && !isPerSlot {
-			all = append(all, fmt.Sprintf("service %s has had a single task writing to %s: with more replicas, those on the same node all write to it, which corrupts most databases, "+
-				"and those on other nodes do not have its data", draft.Spec.Name, labelspec.DescribeData(name)))
+			all = append(all, warning.New(warning.WritersAdded, draft.Spec.Name+" "+name,
+				"service %s has had a single task writing to %s: with more replicas, those on the same node all write to it, which corrupts most databases, "+
+					"and those on other nodes do not have its data", draft.Spec.Name, labelspec.DescribeData(name)))
 		}
 	}
 	return all

@@ -2,7 +2,6 @@ package homes
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"strings"
 
@@ -12,6 +11,7 @@ import (
 	"skep/store/labelspec"
 	"skep/store/object"
 	swarmvolumes "skep/store/volumes"
+	"skep/store/warning"
 )
 
 // A deploy can separate a task from its local data in two ways. The service may be unable to run on the node that has
@@ -20,14 +20,14 @@ import (
 
 // ReplacementWarnings returns a warning for each local volume or directory that a new task of spec would leave behind, or
 // write to beside the old task.
-func ReplacementWarnings(s *store.Snapshot, spec swarm.ServiceSpec) []string {
+func ReplacementWarnings(s *store.Snapshot, spec swarm.ServiceSpec) warning.List {
 	draft := draftOf(s, spec)
 	return slices.Concat(overlapping(s, draft), scalingUp(s, draft), leaving(s, draft))
 }
 
 // SplitWarnings returns a warning for each local volume or directory that deploying specs would split. It considers
 // the placement and where the data is, but not the free resources of the nodes.
-func SplitWarnings(s *store.Snapshot, specs ...swarm.ServiceSpec) (all []string) {
+func SplitWarnings(s *store.Snapshot, specs ...swarm.ServiceSpec) (all warning.List) {
 	var drafts []*object.Service
 	for _, spec := range specs {
 		drafts = append(drafts, draftOf(s, spec))
@@ -42,7 +42,7 @@ func SplitWarnings(s *store.Snapshot, specs ...swarm.ServiceSpec) (all []string)
 			if becomesSwarmVolume(drafts, name) {
 				continue
 			}
-			if w := sh.splitting(svc, name); w != "" && !slices.Contains(all, w) {
+			if w, splits := sh.splitting(svc, name); splits && !all.Has(w) {
 				all = append(all, w)
 			}
 		}
@@ -51,7 +51,7 @@ func SplitWarnings(s *store.Snapshot, specs ...swarm.ServiceSpec) (all []string)
 }
 
 // MoveWarnings warns of a service with one task that would start on another node without its data, as in Docker.
-func MoveWarnings(s *store.Snapshot, spec swarm.ServiceSpec) []string {
+func MoveWarnings(s *store.Snapshot, spec swarm.ServiceSpec) warning.List {
 	svc := draftOf(s, spec)
 	written := writtenAlone(svc)
 	local := slices.DeleteFunc(followed(svc, &spec.TaskTemplate), func(name string) bool { return !slices.Contains(written, name) })
@@ -65,8 +65,9 @@ func MoveWarnings(s *store.Snapshot, spec swarm.ServiceSpec) []string {
 	if len(candidates(s, svc)) < 2 {
 		return nil
 	}
-	return []string{fmt.Sprintf("if its node is drained, or down for a few seconds, service %s starts on another node without the data in %s: "+
-		"add a constraint such as node.hostname==NAME, or use a volume with the driver %s. If the data need not follow the task, list the volume or path in the label %s",
+	return warning.List{warning.Once(warning.MovesWithoutData, spec.Name+" "+local[0],
+		"if its node is drained, or down for a few seconds, service %s starts on another node without the data in %s: "+
+			"add a constraint such as node.hostname==NAME, or use a volume with the driver %s. If the data need not follow the task, list the volume or path in the label %s",
 		spec.Name, labelspec.DescribeData(local[0]), object.VolumeDriver, labelspec.Anywhere)}
 }
 
@@ -106,7 +107,7 @@ func draftOf(s *store.Snapshot, spec swarm.ServiceSpec) *object.Service {
 }
 
 // leaving returns a warning for each volume or directory that svc has on a node on which it cannot run.
-func leaving(s *store.Snapshot, svc *object.Service) (all []string) {
+func leaving(s *store.Snapshot, svc *object.Service) (all warning.List) {
 	canMove := svc.Spec.Mode.Replicated != nil && s.Nodes.Len() > 1
 	if !canMove || !MountsData(&svc.Spec.TaskTemplate) {
 		return nil
@@ -120,7 +121,8 @@ func leaving(s *store.Snapshot, svc *object.Service) (all []string) {
 			continue
 		}
 		told[Name(s, tr)] = true
-		all = append(all, fmt.Sprintf("service %s cannot run on %s, so %s stays behind there: on another node, the task does not have that data",
+		all = append(all, warning.New(warning.DataStaysBehind, svc.Spec.Name+" "+n.ID+" "+Name(s, tr),
+			"service %s cannot run on %s, so %s stays behind there: on another node, the task does not have that data",
 			svc.Spec.Name, swarmvolumes.NodeName(s, n.ID), labelspec.DescribeData(Name(s, tr))))
 	}
 	return all
@@ -169,11 +171,10 @@ func isGone(n *object.Node) bool {
 	return unavailable && !expectedBack
 }
 
-// splitting returns a warning if the services that share the named volume or directory will not all be on one node, and
-// otherwise "".
-func (sh *Sharing) splitting(svc *object.Service, name string) string {
+// splitting returns a warning if the services that share the named volume or directory will not all be on one node.
+func (sh *Sharing) splitting(svc *object.Service, name string) (none warning.Warning, splits bool) {
 	if !sh.written(name) {
-		return ""
+		return none, false
 	}
 	var names []string  // the services that will run
 	var common []string // the nodes on which all of them can run
@@ -188,17 +189,19 @@ func (sh *Sharing) splitting(svc *object.Service, name string) string {
 		}
 		common = slices.DeleteFunc(common, func(id string) bool { return !slices.Contains(nodes, id) })
 		if spreads := !single(u.service) && len(nodes) > 1; spreads {
-			return fmt.Sprintf("%s is shared with service %s, whose replicas can run on different nodes: each node has its own copy",
-				labelspec.DescribeData(name), u.service.Spec.Name)
+			return warning.Once(warning.DataSharedWithReplicas, name+" "+u.service.Spec.Name,
+				"%s is shared with service %s, whose replicas can run on different nodes: each node has its own copy",
+				labelspec.DescribeData(name), u.service.Spec.Name), true
 		}
 	}
 	sharesWithOthers := len(names) >= 2 && slices.Contains(names, svc.Spec.Name)
 	if len(common) > 0 || !sharesWithOthers {
-		return ""
+		return none, false
 	}
 	slices.Sort(names)
-	return fmt.Sprintf("%s is split: the services %s share it and will run on different nodes, each with its own copy",
-		labelspec.DescribeData(name), strings.Join(names, ", "))
+	return warning.Once(warning.DataSplit, name+" "+strings.Join(names, " "),
+		"%s is split: the services %s share it and will run on different nodes, each with its own copy",
+		labelspec.DescribeData(name), strings.Join(names, ", ")), true
 }
 
 // destinations returns the nodes on which the tasks of a service may be after a deploy. A single task stays with its

@@ -45,8 +45,8 @@ func TestWarnings_RespectThePlatformsOfTheImage(t *testing.T) {
 		t.Error("only an image for another platform should evict the task")
 	}
 	for want, got := range map[string][]string{
-		"so volume data stays behind": homes.ReplacementWarnings(snap, builtFor("db", "arm64")),
-		"volume data is split":        homes.SplitWarnings(snap, builtFor("backup", "arm64")),
+		"so volume data stays behind": homes.ReplacementWarnings(snap, builtFor("db", "arm64")).Texts(),
+		"volume data is split":        homes.SplitWarnings(snap, builtFor("backup", "arm64")).Texts(),
 	} {
 		if !strings.Contains(strings.Join(got, "\n"), want) {
 			t.Errorf("got %q, want %q", got, want)

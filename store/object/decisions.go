@@ -15,8 +15,8 @@ type StackDecisions struct {
 	ID string
 	swarm.Meta
 	Decisions
-	// Advised has a digest of each piece of advice that applied to the last deploy, so that the next one does not
-	// repeat it.
+	// Advised has the IDs of the last deploy's warnings that are shown once, so that the next deploy does not
+	// repeat them; see package warning.
 	Advised []string
 }
 

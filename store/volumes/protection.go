@@ -1,11 +1,11 @@
 package volumes
 
 import (
-	"fmt"
 	"maps"
 
 	"skep/store"
 	"skep/store/object"
+	"skep/store/warning"
 )
 
 // A volume's options, such as copies and backup, come from two sources: the mounts in services' specs, and "skep volume
@@ -67,7 +67,7 @@ func (e *Edit) KeepProtection(keepsTarget bool) error {
 
 // EndedProtection returns a warning for each volume that the edits leave without backups, with fewer copies, or without
 // automatic failover.
-func EndedProtection(s *store.Snapshot, edits []*Edit) (warnings []string) {
+func EndedProtection(s *store.Snapshot, edits []*Edit) (warnings warning.List) {
 	for _, e := range edits {
 		if e.Old == nil {
 			continue
@@ -75,16 +75,19 @@ func EndedProtection(s *store.Snapshot, edits []*Edit) (warnings []string) {
 		name := e.Old.Name
 		before, after := OptionsOf(e.Old), OptionsOf(e.New)
 		if before.Backup != "" && after.Backup == "" {
-			warnings = append(warnings, fmt.Sprintf("the backups of volume %s stop%s, because its mount no longer has the option backup: "+
-				"to keep them, run 'skep volume update %[1]s -o backup=%[3]s'", name, withSwarmBackups(s, edits, e.Old.Target), before.Backup))
+			warnings = append(warnings, warning.New(warning.BackupsStop, name,
+				"the backups of volume %s stop%s, because its mount no longer has the option backup: "+
+					"to keep them, run 'skep volume update %[1]s -o backup=%[3]s'", name, withSwarmBackups(s, edits, e.Old.Target), before.Backup))
 		}
 		if after.Copies < before.Copies {
-			warnings = append(warnings, fmt.Sprintf("volume %s loses standby copies, because its option copies goes from %d to %d: "+
-				"to keep them, run 'skep volume update %[1]s -o copies=%[2]d'", name, before.Copies, after.Copies))
+			warnings = append(warnings, warning.New(warning.CopiesReduced, name,
+				"volume %s loses standby copies, because its option copies goes from %d to %d: "+
+					"to keep them, run 'skep volume update %[1]s -o copies=%[2]d'", name, before.Copies, after.Copies))
 		}
 		endsFailover := before.Failover && !after.Failover
 		if endsFailover && after.Copies > 1 {
-			warnings = append(warnings, fmt.Sprintf("volume %s no longer fails over automatically: to keep automatic failover, run 'skep volume update %[1]s -o failover=auto'", name))
+			warnings = append(warnings, warning.New(warning.FailoverEnds, name,
+				"volume %s no longer fails over automatically: to keep automatic failover, run 'skep volume update %[1]s -o failover=auto'", name))
 		}
 	}
 	return warnings

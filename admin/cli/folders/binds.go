@@ -19,6 +19,7 @@ import (
 	"skep/admin/cli/apiclient"
 	"skep/admin/mounts"
 	"skep/exec/filetree"
+	"skep/store/warning"
 )
 
 // A bind mount shows a node's folder, so a deploy from another computer does not bring its edits there. This file finds
@@ -139,7 +140,7 @@ func findLeftBehind(in mounts.Input, paths []*mounts.Path, onNode describers) {
 				}
 			}
 			if len(others) > 0 {
-				alert(in, "service %s no longer sees the files that exist only in %s on %s; they remain on that node: %s", m.Service.Name, m.Earlier.Data, n.Name, filetree.Some(others))
+				alert(in, warning.NodeFilesHidden, m.Service.Name+" "+m.Key+" "+n.Name, "service %s no longer sees the files that exist only in %s on %s; they remain on that node: %s", m.Service.Name, m.Earlier.Data, n.Name, filetree.Some(others))
 			}
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"skep/admin/mounts"
+	"skep/store/warning"
 )
 
 // contentOf returns the archive with a volume's files. It leaves out only the project's own .git: a repository
@@ -77,8 +78,9 @@ func (v *volume) measureFirstFiles(in mounts.Input) (err error) {
 		return fmt.Errorf("%s-wal has changes that are not in %s yet: open and close the database with sqlite3 first, or mount the directory that contains both files", v.Source, v.Key)
 	}
 	if file := v.size.openDatabase; file != "" { // it is no refusal, because a crash leaves that file too
-		in.Project.Alerts = append(in.Project.Alerts, fmt.Sprintf("%s belongs to a database that seems to be running, so the copy of %s may be damaged: "+
-			"stop the database before the directory is copied", file, v.Key))
+		in.Project.Warnings = append(in.Project.Warnings, warning.New(warning.DatabaseRunning, v.Key,
+			"%s belongs to a database that seems to be running, so the copy of %s may be damaged: "+
+				"stop the database before the directory is copied", file, v.Key))
 	}
 	if travelsWhole := v.comparison == arrives && !v.partial; in.Swarm.Restricted && v.size.entries > 1 && !travelsWhole {
 		return fmt.Errorf("only an admin may copy %s to its volume: an admin must run the first deploy", v.Key)

@@ -9,6 +9,7 @@ import (
 
 	"skep/admin/mounts"
 	"skep/exec/filetree"
+	"skep/store/warning"
 )
 
 // A user who edits a file and deploys must learn whether the edit has arrived. This file names the edits that do, and
@@ -37,7 +38,7 @@ func (v *volume) report(ctx context.Context, in mounts.Input, ask asker) (withhe
 	case v.comparison == arrives:
 		// The services already carry this version, so no task is replaced, but the volume lacks it. A job of
 		// a failed release may have brought another version, or the tasks are yet to start.
-		alert(in, "volume %s gets the files of %s only when a task starts: if no task starts, run 'skep service update --force %s'", v.Name, v.Key, in.Swarm.NameOf(first))
+		alert(in, warning.FilesAwaitTask, v.Name, "volume %s gets the files of %s only when a task starts: if no task starts, run 'skep service update --force %s'", v.Name, v.Key, in.Swarm.NameOf(first))
 	case v.comparison == conflicts && change != nil:
 		return []string{filetree.Withheld(v.Key, change.Conflicts)}
 	case v.comparison != unknown || v.here.version == "" || v.Carried[first].ID != v.here.version:
@@ -64,9 +65,10 @@ func (v *volume) remedy() string {
 func (v *volume) warnOfOmissions(in mounts.Input, change filetree.Change) {
 	switch {
 	case len(change.Stale) > 0 && !v.isIgnored():
-		alert(in, "%s", filetree.StaleWarning(v.Key, change.Stale))
+		alert(in, warning.FilesStale, v.Name, "%s", filetree.StaleWarning(v.Key, change.Stale))
 	case len(change.LeftOut) > 0:
-		in.Project.Warnings = append(in.Project.Warnings, fmt.Sprintf("tasks have written to volume %s, so the files of %s that match .gitignore are not uploaded: %s", v.Name, v.Key, filetree.Some(change.LeftOut)))
+		in.Project.Warnings = append(in.Project.Warnings, warning.Once(warning.IgnoredFilesLeftOut, v.Name+" "+filetree.Some(change.LeftOut),
+			"tasks have written to volume %s, so the files of %s that match .gitignore are not uploaded: %s", v.Name, v.Key, filetree.Some(change.LeftOut)))
 	}
 }
 

@@ -24,6 +24,7 @@ import (
 	"skep/admin/mounts"
 	"skep/admin/release"
 	"skep/store/object"
+	"skep/store/warning"
 )
 
 // Project is a Compose project on this machine.
@@ -126,7 +127,7 @@ func plan(ctx context.Context, in mounts.Input, ask asker, onNode describers) (_
 		return nil, cmp.Or(refuseCopy(in, p.mounts), release.RefuseLosses(losses, "add --allow-empty"))
 	}
 	for _, loss := range losses {
-		alert(in, "%s. The existing data is not moved or deleted", loss)
+		alert(in, warning.DataNotMounted, loss, "%s. The existing data is not moved or deleted", loss)
 	}
 	lines, news := p.mounts.Lines(in)
 	p.Lines = lines
@@ -144,6 +145,6 @@ func (p *Plan) withhold(text, remedy string) {
 }
 
 // alert warns of something that this deploy does or leaves undone.
-func alert(in mounts.Input, format string, args ...any) {
-	in.Project.Alerts = append(in.Project.Alerts, fmt.Sprintf(format, args...))
+func alert(in mounts.Input, code warning.Code, subject, format string, args ...any) {
+	in.Project.Warnings = append(in.Project.Warnings, warning.New(code, subject, format, args...))
 }

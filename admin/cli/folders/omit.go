@@ -15,6 +15,7 @@ import (
 
 	"skep/admin/mounts"
 	"skep/exec/filetree"
+	"skep/store/warning"
 )
 
 // A version has all files of a folder, with two exceptions among those that git ignores. The tasks' data is left out,
@@ -211,6 +212,6 @@ func (v *volume) reportLibraries(in mounts.Input) (withheld []string) {
 	if v.Takes() {
 		return []string{text}
 	}
-	alert(in, "%s", text)
+	alert(in, warning.LibrariesLeftOut, v.Name, "%s", text)
 	return nil
 }

@@ -20,6 +20,7 @@ import (
 	"skep/admin/mounts"
 	"skep/exec/filetree"
 	"skep/store/labelspec"
+	"skep/store/warning"
 )
 
 // After a git pull on a node, a bind mount has the new code, and the tasks still run the old. A program reads its code
@@ -80,9 +81,9 @@ func (p *Plan) codeLabel(ctx context.Context, in mounts.Input, s *types.ServiceC
 		staysNewer := c.mayBeRewritten() || !slices.ContainsFunc(changed, func(e editedFile) bool { return e.theirs.Before(time.Now()) })
 		switch {
 		case c.isGuess:
-			alert(in, "%s. %s", text, remedy)
+			alert(in, warning.TaskMayHaveOldFiles, s.Name+" "+files, "%s. %s", text, remedy)
 		case staysNewer && strings.HasPrefix(running, version()) && !p.isRolledBack():
-			in.Project.Warnings = append(in.Project.Warnings, text+". "+remedy)
+			in.Project.Warnings = append(in.Project.Warnings, warning.Once(warning.TaskMayHaveOldFiles, s.Name+" "+files, "%s. %s", text, remedy))
 		case mayRestart:
 			p.News = append(p.News, fmt.Sprintf("%s gets new tasks, because its files have changed on the node: %s", s.Name, files))
 			label = version() + "-" + task

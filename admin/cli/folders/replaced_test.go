@@ -8,7 +8,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -109,7 +108,7 @@ func (s *server) deploy(t *testing.T) string {
 		return "restart"
 	case len(p.Withheld) > 0:
 		return "withhold"
-	case strings.Contains(strings.Join(slices.Concat(project.Alerts, project.Warnings), "\n"), "may still"):
+	case strings.Contains(strings.Join(project.Warnings.Texts(), "\n"), "may still"):
 		return "warn"
 	}
 	return ""

@@ -15,6 +15,7 @@ import (
 	"skep/exec/filetree"
 	"skep/store/labelspec"
 	"skep/store/object"
+	"skep/store/warning"
 )
 
 // treePacker packs the mounts that become read-only files.
@@ -42,7 +43,7 @@ func packTrees(in mounts.Input, paths []*mounts.Path, p parts) error {
 			return fmt.Errorf("%s cannot be uploaded with the stack: %w", m.Key, err)
 		}
 		if m.Kept {
-			alert(in, "%s is missing or empty in this checkout, so %s keeps its current files. With --allow-empty it gets an empty directory", m.Key, m.Service.Name)
+			alert(in, warning.FilesKept, m.Service.Name+" "+m.Key, "%s is missing or empty in this checkout, so %s keeps its current files. With --allow-empty it gets an empty directory", m.Key, m.Service.Name)
 		}
 		p.give(m.Service, m.Parts)
 	}

@@ -10,6 +10,7 @@ import (
 
 	"skep/admin/mounts"
 	"skep/exec/filetree"
+	"skep/store/warning"
 )
 
 // A folder such as ./site becomes a volume, but its user still expects local edits to arrive with the next deploy.
@@ -135,7 +136,7 @@ func (v *volume) guardEarlierNode(ctx context.Context, ask asker) {
 // warnOfSpared names the files that stay in the volume although the folder lacks them. They are no withheld edits.
 func (v *volume) warnOfSpared(in mounts.Input) {
 	if len(v.spared) > 0 {
-		alert(in, "%s", filetree.SparedWarning(v.Key, v.spared))
+		alert(in, warning.FilesSpared, v.Name, "%s", filetree.SparedWarning(v.Key, v.spared))
 	}
 }
 
@@ -214,7 +215,7 @@ func (v *volume) carry(in mounts.Input, p parts) (err error) {
 	}
 	for _, s := range updated {
 		if _, hadOne := v.Carried[s]; !hadOne && v.Filled && in.Swarm.RunsWith(s, v.Name) {
-			alert(in, "service %s has no earlier version of %s on record, so a rollback of this deploy keeps the new files", s.Name, v.Key)
+			alert(in, warning.NoEarlierFiles, s.Name+" "+v.Name, "service %s has no earlier version of %s on record, so a rollback of this deploy keeps the new files", s.Name, v.Key)
 		}
 		v.Carried[s] = mounts.Version{ID: v.here.version, Parts: names}
 		v.sent = true

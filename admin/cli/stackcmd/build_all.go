@@ -21,35 +21,40 @@ import (
 	"skep/admin/mounts"
 	"skep/exec/buildspec"
 	"skep/store/plaintext"
+	"skep/store/warning"
 )
 
 // buildAll builds the images of a project's services, and returns the warnings of the builds. project.Builds is
 // already sorted so that an image comes after those that it uses. Without --build, it only warns of each build.
-func (d *deployer) buildAll(ctx context.Context, checkout mounts.Checkout, project compose.Project) (advice []string, _ error) {
+func (d *deployer) buildAll(ctx context.Context, checkout mounts.Checkout, project compose.Project) (warnings warning.List, _ error) {
 	deploy := buildspec.Deploy{ID: rand.Text(), Umask: folders.UmaskOf(checkout)}
 	for _, b := range project.Builds {
 		if !d.build {
-			advice = append(advice, b.Place+": the service uses the existing image "+b.Image+"; add --build to build it first")
+			warnings = append(warnings, warning.Once(warning.ImageNotBuilt, b.Service+" "+b.Image,
+				"%s: the service uses the existing image %s; add --build to build it first", b.Place, b.Image))
 			continue
 		}
 		// This build may use an image that we have built before, as in FROM. The deploy of another stack may have moved
 		// that tag since, so set it again.
 		for name, id := range d.built {
 			if _, err := d.docker.Client().ImageTag(ctx, client.ImageTagOptions{Source: id, Target: name}); err != nil {
-				advice = append(advice, fmt.Sprintf("%s: the build may not find image %s: %v", b.Place, name, err))
+				warnings = append(warnings, warning.Once(warning.BuildImageUntagged, b.Service+" "+name,
+					"%s: the build may not find image %s: %v", b.Place, name, err))
 			}
 		}
 		fmt.Fprintln(d.docker.Out(), "Building image", b.Image)
 		log := newBuildLog(d.docker.Out())
 		id, err := d.buildOne(ctx, b, deploy, project.Inline, log)
-		advice = append(advice, log.end(err != nil)...)
+		for _, text := range log.end(err != nil) { // the builder's stream has no codes
+			warnings = append(warnings, warning.Once(warning.BuildOutput, text, "%s", text))
+		}
 		if err != nil {
 			warn(d.docker, b.Place+": the build has failed, so nothing is deployed")
 			return nil, err
 		}
 		d.built[b.Image] = id
 	}
-	return advice, nil
+	return warnings, nil
 }
 
 // buildOne runs the build command, and returns the ID of the image. inline is [compose.Project.Inline].

@@ -5,7 +5,6 @@ import (
 	"context"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"time"
 
@@ -48,7 +47,7 @@ func translated(ctx context.Context, docker command.Cli, o compose.Options, dir 
 	if err != nil {
 		return nil, err
 	}
-	warn(docker, slices.Concat(p.Alerts, p.Warnings)...)
+	warn(docker, p.Warnings.OnceLast().Texts()...)
 	for _, b := range p.Builds {
 		warn(docker, b.Place+": the output only refers to the image "+b.Image+"; to build it, run 'skep stack deploy --build'")
 	}

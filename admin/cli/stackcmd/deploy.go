@@ -105,7 +105,7 @@ func (d *deployer) prepare(cmd *cobra.Command, s target, o compose.Options, proj
 	if err != nil {
 		return nil, err
 	}
-	buildAdvice, err := d.buildAll(ctx, p.checkout, project)
+	ofBuilds, err := d.buildAll(ctx, p.checkout, project)
 	if err != nil {
 		return nil, err
 	}
@@ -116,8 +116,9 @@ func (d *deployer) prepare(cmd *cobra.Command, s target, o compose.Options, proj
 	}
 	printLines(d.docker.Out(), p.folders.News)
 	p.checkedSteps = checked.Steps
-	p.Warnings = append(p.Warnings, buildAdvice...)
-	d.warn(p.Alerts...)
+	p.Warnings = append(p.Warnings, ofBuilds...)
+	always, _ := p.Warnings.Split() // the server knows which of the others are new
+	d.warn(always.Texts()...)
 	d.warn(slices.Concat(p.folders.Withheld, p.folders.Remedies)...)
 	return p, nil
 }
@@ -147,11 +148,13 @@ func (d *deployer) deploy(cmd *cobra.Command, o compose.Options, p *prepared) er
 	}
 	objects := converted.objects
 	file, fileErr := fileOf(o, p.Project)
+	_, once := p.Warnings.Split()
 	req := api.ReleaseRequest{
 		Services: objects.Services, File: file, Unset: p.Unset, Mounts: p.folders.Lines, ResolveImage: resolveMode(cmd),
 		Prune: isSet(cmd, "prune"), Atomic: d.atomic, AtOnce: p.folders.Pending(),
 		Decided: p.Decided(), KeepImages: p.KeepImages, Inactive: p.Inactive,
-		Commit: commitOf(ctx, o), Advice: p.Warnings, BuiltIDs: d.built, StopJobs: d.stopJobs,
+		Commit: commitOf(ctx, o), BuiltIDs: d.built, StopJobs: d.stopJobs,
+		Warnings: once, Advice: once.Texts(), // a server of 1.2.0 reads only Advice
 	}
 	req.Decided.Mounts, req.Withheld = p.folders.Decisions, p.folders.Withheld
 	if err = d.addImages(&req, p, isSet(cmd, "with-registry-auth")); err != nil {
@@ -162,7 +165,7 @@ func (d *deployer) deploy(cmd *cobra.Command, o compose.Options, p *prepared) er
 	}
 	reply, err := p.server.submit(ctx, p.Name, req, objects, p.checkedSteps)
 	if err != nil {
-		d.warn(p.Warnings...) // one of them may be the cause
+		d.warn(once.Texts()...) // one of them may be the cause
 		return fmt.Errorf("no service is changed: %w", p.folders.Explain(err))
 	}
 	f := &follower{

@@ -67,13 +67,13 @@ func (in *input) request(cmd *cobra.Command, docker command.Cli, name string) (r
 		return req, nil, err
 	}
 	printLines(docker.Out(), p.folders.Lines)
-	p.Warnings = slices.Concat(p.Warnings, p.folders.Withheld, p.folders.Remedies)
+	warnings = slices.Concat(p.Warnings.OnceLast().Texts(), p.folders.Withheld, p.folders.Remedies)
 	in.hasBuilds = len(p.Builds) > 0
 	for _, b := range p.Builds {
-		p.Warnings = append(p.Warnings, b.Place+": nothing is built for the comparison, which uses the existing image "+b.Image)
+		warnings = append(warnings, b.Place+": nothing is built for the comparison, which uses the existing image "+b.Image)
 	}
 	req, err = p.request()
-	return req, slices.Concat(p.Alerts, p.Warnings), err
+	return req, warnings, err
 }
 
 // printSteps prints the steps and their changes. It never prints a step's body, which has the data of a secret.

@@ -260,7 +260,7 @@ func objects(t *testing.T, req api.StackRequest) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	o.StackNotes = api.StackNotes{}
+	o.Files, o.Warnings = nil, nil
 	text, err := json.MarshalIndent(o, "", " ")
 	if err != nil {
 		t.Fatal(err)

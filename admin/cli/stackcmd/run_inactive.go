@@ -73,11 +73,11 @@ func (i *inactiveService) send(ctx context.Context, docker command.Cli, p *prepa
 	spec := all.Services[slices.IndexFunc(all.Services, func(s swarm.ServiceSpec) bool { return s.Name == name })]
 	d := &deployer{docker: docker, build: p.Specification, built: map[string]string{}}
 	p.Builds = slices.DeleteFunc(p.Builds, func(b compose.Build) bool { return p.Name+"_"+b.Service != name })
-	advice, err := d.buildAll(ctx, p.checkout, p.Project)
+	warnings, err := d.buildAll(ctx, p.checkout, p.Project)
 	if err != nil {
 		return err
 	}
-	warn(docker, advice...)
+	warn(docker, warnings.Texts()...)
 	images := api.ReleaseRequest{Services: []swarm.ServiceSpec{spec}}
 	if err = d.addImages(&images, p, i.login); err != nil {
 		return err

@@ -20,6 +20,7 @@ import (
 	"skep/admin/compose"
 	"skep/admin/mounts"
 	"skep/store/object"
+	"skep/store/warning"
 )
 
 // A colleague's checkout, or that of a CI job, may be missing the .env or the override file that the last deploy used.
@@ -50,7 +51,9 @@ func (p *prepared) checkSupplied(ctx context.Context, running map[string]swarm.S
 		return fmt.Errorf("nothing is deployed, because %s. Copy the file into this checkout, provide its settings in another way, or add --allow-empty",
 			apiclient.Printable(strings.Join(losses, "; ")))
 	}
-	p.Alerts = append(p.Alerts, losses...)
+	for _, loss := range losses {
+		p.Warnings = append(p.Warnings, warning.Warning{Code: warning.SettingsLost, Subject: p.Name, Text: loss})
+	}
 	return nil
 }
 

@@ -152,7 +152,7 @@ func (a *ContainerAPI) containerCreate(w http.ResponseWriter, r *http.Request) e
 	}
 	admin.NameObject(r.Context(), created.ID)
 	a.runs.created(r.Context(), created.ID)
-	created.Warnings = httpapi.Listed(slices.Concat(created.Warnings, ofVolumes, VolatileWarnings(a.Volatile, req.HostConfig), a.openedWarnings(req)))
+	created.Warnings = httpapi.Listed(slices.Concat(created.Warnings, ofVolumes, VolatileWarnings(a.Volatile, req.HostConfig).Texts(), a.openedWarnings(req)))
 	return httpapi.WriteJSON(w, http.StatusCreated, created)
 }
 

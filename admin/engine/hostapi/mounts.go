@@ -1,7 +1,6 @@
 package hostapi
 
 import (
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -11,6 +10,7 @@ import (
 
 	"skep/admin/engine/httpapi"
 	"skep/store/labelspec"
+	"skep/store/warning"
 )
 
 // CheckMounts refuses types of mounts that are not implemented, and options of
@@ -57,7 +57,7 @@ func CheckTmpfs(h, before *container.HostConfig) error {
 
 // VolatileWarnings names the writable mounts of directories whose content ends with the machine's run.
 // volatile reports whether a path is in memory; it may be nil.
-func VolatileWarnings(volatile func(path string) bool, h *container.HostConfig) (warnings []string) {
+func VolatileWarnings(volatile func(path string) bool, h *container.HostConfig) (warnings warning.List) {
 	var sources []string
 	for _, b := range h.Binds {
 		if parts := strings.Split(b, ":"); len(parts) < 3 || !strings.Contains(","+parts[2]+",", ",ro,") {
@@ -71,7 +71,8 @@ func VolatileWarnings(volatile func(path string) bool, h *container.HostConfig) 
 	}
 	for _, source := range sources {
 		if volatile != nil && volatile(source) {
-			warnings = append(warnings, fmt.Sprintf("%s is in memory on the OS image: data written there is lost at a reboot; use a volume, or a directory in /srv", source))
+			warnings = append(warnings, warning.Once(warning.MountInMemory, source,
+				"%s is in memory on the OS image: data written there is lost at a reboot; use a volume, or a directory in /srv", source))
 		}
 	}
 	return warnings

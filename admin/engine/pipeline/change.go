@@ -13,6 +13,7 @@ import (
 	"skep/store"
 	"skep/store/ident"
 	"skep/store/object"
+	"skep/store/warning"
 )
 
 // Cause says where a change comes from. Causes are combined with | into sets.
@@ -61,8 +62,8 @@ type Change struct {
 	// Earlier is what the earlier steps of a Plan would do to State.
 	Earlier Draft
 
-	// Warnings are for the caller. Advice has the further warnings that would be the same at every deploy of Spec.
-	Warnings, Advice []string
+	// Warnings are for the caller.
+	Warnings warning.List
 	// Now is the time of the transaction.
 	Now time.Time
 	// New is the service as the transaction writes it. It is nil before that, and for a removal.

@@ -71,7 +71,7 @@ func (a *API) record(ctx context.Context, plan stackplan.CheckedPlan, decided *o
 		if err := requirePayloads(tx, planned); err != nil {
 			return err
 		}
-		reply = api.ReleaseReply{Steps: plan.Steps, Notes: plan.Notes, Warnings: plan.Warnings, Withheld: planned.Withheld}
+		reply = api.ReleaseReply{Steps: plan.Steps, Notes: plan.Notes, Warnings: plan.Warnings.Texts(), Withheld: planned.Withheld}
 		var stored stackhistory.Stored
 		if a.Self != nil {
 			stored = stackhistory.Store(tx, planned)

@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"net/url"
-	"slices"
 	"strings"
 
 	"github.com/containerd/errdefs"
@@ -69,8 +68,8 @@ func (a *API) planRollback(ctx context.Context, stack string, req api.RollbackRe
 	}
 	r.Compose, r.Variables, r.Mounts = target.Compose, target.Variables, target.Mounts
 	r.Commit = target.Commit
-	plan.Warnings = slices.DeleteFunc(plan.Warnings, func(text string) bool { return slices.Contains(plan.Advice, text) })
-	r.Warnings = plan.Warnings
+	plan.Warnings, _ = plan.Warnings.Split() // the deploy of the target has shown the others
+	r.Warnings = plan.Warnings.Texts()
 	for i := range r.Steps {
 		step := &r.Steps[i]
 		if step.Spec != nil && step.Changes() {

@@ -16,6 +16,7 @@ import (
 	"skep/store"
 	"skep/store/errkind"
 	"skep/store/object"
+	"skep/store/warning"
 )
 
 // A deploy reaches a manager in one of two forms. The command line translates the Compose file itself, and sends the
@@ -75,13 +76,12 @@ func (a *API) planDeploy(ctx context.Context, stack string, req api.ReleaseReque
 	if len(plan.Updates) == 0 {
 		decided.Updates = nil // as it is stored, so that an unchanged deploy writes nothing
 	}
-	// Advice is the warnings that are shown once, and not repeated at the next deploy (advice.go).
-	advice := slices.Concat(req.Advice, plan.Advice, notKept)
-	reply, err := a.record(ctx, plan, &object.StackDecisions{ID: stack, Decisions: decided, Advised: adviceDigests(advice)})
+	warnings := slices.Concat(clientWarnings(req), plan.Warnings)
+	reply, err := a.record(ctx, plan, &object.StackDecisions{ID: stack, Decisions: decided, Advised: shownOnce(slices.Concat(warnings, notKept))})
 	if isStored := reply.Number != 0; isStored {
-		reply.Warnings = append(reply.Warnings, notKept...)
+		warnings = append(warnings, notKept...)
 	}
-	reply.Warnings = withoutRepeats(plan.State, stack, slices.Concat(req.Advice, reply.Warnings))
+	reply.Warnings = withoutRepeats(plan.State, stack, warnings).Texts()
 	return reply, err
 }
 
@@ -147,19 +147,19 @@ func checkRequest(stack string, req api.ReleaseRequest) error {
 }
 
 // attachFile gives a release its file and variables, and returns warnings for what it does not keep.
-func attachFile(s *store.Snapshot, r *object.Release, sent api.StackFile, role admin.Role) (warnings []string) {
+func attachFile(s *store.Snapshot, r *object.Release, sent api.StackFile, role admin.Role) (warnings warning.List) {
 	if why := whyNotReplaced(s, r.Stack, role); why != "" {
 		r.Compose, r.Variables = s.StackFile(r.Stack), stackstate.StackVariables(s, r.Stack)
-		return []string{"the stored Compose file is not updated: " + why}
+		return warning.List{warning.Once(warning.FileNotUpdated, "", "the stored Compose file is not updated: %s", why)}
 	}
 	if why := tooLong(sent.Compose); why != "" {
-		warnings = append(warnings, "the Compose file is not stored with the release: "+why)
+		warnings = append(warnings, warning.Once(warning.FileNotStored, "", "the Compose file is not stored with the release: %s", why))
 	} else {
 		r.Compose = sent.Compose
 	}
 	var why string
 	if r.Variables, why = variablesOf(sent, role); why != "" {
-		warnings = append(warnings, "the variables are not stored with the release: "+why)
+		warnings = append(warnings, warning.Once(warning.VariablesNotStored, "", "the variables are not stored with the release: %s", why))
 	}
 	return warnings
 }

@@ -3,7 +3,6 @@ package stackhistory
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -18,6 +17,7 @@ import (
 	"skep/store"
 	"skep/store/errkind"
 	"skep/store/object"
+	"skep/store/warning"
 )
 
 // A stack's services can also be changed outside a release, with "docker stack deploy" or "docker service update". Such
@@ -34,7 +34,7 @@ func Step() pipeline.Step {
 			case c.Is(pipeline.Rollback): // it restores the spec as it was, without the stack's defaults
 				_, err = admit(c.State, object.Copy(c.Spec), c.ReplacesTasks())
 			default:
-				var warnings []string
+				var warnings warning.List
 				warnings, err = admit(c.State, c.Spec, c.ReplacesTasks())
 				c.Warnings = append(c.Warnings, warnings...)
 			}
@@ -60,7 +60,7 @@ func lastFor(s *store.Snapshot, spec *swarm.ServiceSpec) *object.Release {
 // admit checks the new spec of a service, adds its stack's update defaults to it, and returns warnings. It rejects a
 // spec that would interrupt the service's migration, or a deploy that a running release is about to overwrite.
 // replacesTasks says whether the spec changes what the tasks run.
-func admit(s *store.Snapshot, spec *swarm.ServiceSpec, replacesTasks bool) (warnings []string, _ error) {
+func admit(s *store.Snapshot, spec *swarm.ServiceSpec, replacesTasks bool) (warnings warning.List, _ error) {
 	last := lastFor(s, spec)
 	if last == nil {
 		return nil, nil
@@ -77,7 +77,8 @@ func admit(s *store.Snapshot, spec *swarm.ServiceSpec, replacesTasks bool) (warn
 		return nil, errkind.Errorf(errdefs.ErrConflict, "release %d of stack %s is about to change service %s: try again when the release has finished, "+
 			"or make the change in the Compose file and run 'skep stack deploy'", last.Number, last.Stack, spec.Name)
 	case !last.IsRollback() && !replacesTasks:
-		return []string{fmt.Sprintf("release %d is about to reset service %s to match the Compose file, so repeat this change when the release has finished", last.Number, spec.Name)}, nil
+		return warning.List{warning.New(warning.ReleasePending, spec.Name,
+			"release %d is about to reset service %s to match the Compose file, so repeat this change when the release has finished", last.Number, spec.Name)}, nil
 	}
 	return nil, nil
 }

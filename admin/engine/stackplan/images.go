@@ -19,6 +19,7 @@ import (
 	"skep/admin/release"
 	"skep/store/errkind"
 	"skep/store/labelspec"
+	"skep/store/warning"
 )
 
 // A tag can move, but all tasks of a service must run the same image. The plan of a stack therefore resolves each tag
@@ -33,7 +34,7 @@ const findTimeout = time.Minute
 
 // pinResult is what the lookup of one image has to say. withheld is set if the service may not get the registry's image.
 type pinResult struct {
-	warnings []string
+	warnings warning.List
 	withheld string
 }
 
@@ -116,10 +117,10 @@ func (p *planner) pin(ctx context.Context, spec *swarm.ServiceSpec, req api.Rele
 	why := fmt.Sprintf("service %s: its running tasks would be stopped to switch to the image %s, which was not found on any node or in a registry", spec.Name, pinned.Tag)
 	// A preview only warns, because the real deploy may build the image first, or bring a login for its registry.
 	if isPreview := len(req.Services) == 0; isPreview {
-		result.warnings = append(result.warnings, why)
+		result.warnings = append(result.warnings, warning.Warning{Code: warning.ImageMissing, Subject: spec.Name, Text: why})
 		return result, nil
 	}
-	return result, httpapi.Invalid("%s (%s): correct the name, push the image, or deploy with --resolve-image never", why, strings.Join(result.warnings, "; "))
+	return result, httpapi.Invalid("%s (%s): correct the name, push the image, or deploy with --resolve-image never", why, strings.Join(result.warnings.Texts(), "; "))
 }
 
 // FindImages returns an error if a plan would give a service a pinned image that neither a node nor its registry has.

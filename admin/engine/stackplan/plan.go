@@ -24,6 +24,7 @@ import (
 	"skep/store"
 	"skep/store/errkind"
 	"skep/store/object"
+	"skep/store/warning"
 )
 
 // API makes plans, and serves the routes that show them.
@@ -74,7 +75,7 @@ func (a *API) PlanFile(ctx context.Context, name string, req api.StackRequest) (
 		return wanted, api.StackPlan{}, httpapi.Invalid("%s%v", api.Unread, err)
 	}
 	if len(wanted.Services) == 0 { // files are missing
-		return wanted, api.StackPlan{StackNotes: wanted.StackNotes}, nil
+		return wanted, api.StackPlan{StackNotes: api.StackNotes{Files: wanted.Files, Warnings: wanted.Warnings.Texts()}}, nil
 	}
 	if !req.Translated { // a client that translates has looked into the mounts
 		if err = checkData(before, name, wanted.Services); err != nil {
@@ -88,28 +89,40 @@ func (a *API) PlanFile(ctx context.Context, name string, req api.StackRequest) (
 	want := release.Wanted{Stack: name, Services: object.Copy(wanted.Services), Prune: req.Prune, Unset: slices.Concat(req.Unset, wanted.Unset)}
 	want.Unpinned = req.OnlyCheck
 	want.Inactive = wanted.Inactive
-	plan, err := a.PlanStack(ctx, want, wanted, images)
+	checked, err := a.PlanStack(ctx, want, wanted, images)
+	if err != nil {
+		return wanted, api.StackPlan{}, err
+	}
+	plan := api.StackPlan{
+		StackNotes: api.StackNotes{Files: wanted.Files, Warnings: slices.Concat(wanted.Warnings, checked.Warnings).Texts()},
+		Steps:      checked.Steps, Notes: slices.Concat(wanted.NewMounts, checked.Notes), Withheld: checked.Withheld, Digest: api.DigestOf(checked.Steps),
+	}
 	if req.OnlyCheck {
 		plan.Steps = slices.DeleteFunc(plan.Steps, func(s api.StackStep) bool { return s.Kind == "service" || s.Action != api.StepKeep })
 	}
-	plan.Notes = slices.Concat(wanted.NewMounts, plan.Notes)
 	if wanted.KindNote != "" {
 		plan.Notes = slices.Insert(plan.Notes, 0, wanted.KindNote)
 	}
-	return wanted, plan.StackPlan, err
+	return wanted, plan, nil
+}
+
+// Summary is what a plan tells the user. [api.StackPlan] explains the fields.
+type Summary struct {
+	Steps           []api.StackStep
+	Warnings        warning.List
+	Notes, Withheld []string
 }
 
 // CheckedPlan is a plan whose steps the swarm would take from the caller.
 type CheckedPlan struct {
-	api.StackPlan
+	Summary
 	Release *object.Release
 	// State is what the plan was made from.
 	State *store.Snapshot
-	// Advice and Updates are those of [release.Planned].
-	Advice  []string
+	// Updates is that of [release.Planned].
 	Updates map[string]object.UpdateDefaults
 	// images has what the lookup of the images had to say.
-	images api.StackPlan
+	images Summary
 }
 
 // PlanStack plans a release, and returns the error with which the swarm would refuse one of its steps.
@@ -117,20 +130,19 @@ type CheckedPlan struct {
 // services are looked up. It changes the specs of want.
 func (a *API) PlanStack(ctx context.Context, want release.Wanted, others api.StackObjects, images api.ReleaseRequest) (_ CheckedPlan, err error) {
 	p := planner{api: a}
-	p.StackNotes = others.StackNotes
 	if p.state, err = a.State.Read(ctx); err != nil {
 		return CheckedPlan{}, err
 	}
 	if err = p.pinAll(ctx, want.Services, images); err != nil {
 		return CheckedPlan{}, err
 	}
-	return a.Replan(ctx, CheckedPlan{images: p.StackPlan}, want, others)
+	return a.Replan(ctx, CheckedPlan{images: p.Summary}, want, others)
 }
 
 // Replan is [API.PlanStack] for the specs that an earlier plan has given their images.
 func (a *API) Replan(ctx context.Context, earlier CheckedPlan, want release.Wanted, others api.StackObjects) (_ CheckedPlan, err error) {
 	p := planner{api: a, name: want.Stack, freed: map[swarmapi.PublishedPort]bool{}, created: map[swarmapi.ObjectName]string{}}
-	p.StackPlan = earlier.images
+	p.Summary = earlier.images
 	p.Warnings = slices.Clone(p.Warnings)
 	if p.state, err = a.State.Read(ctx); err != nil {
 		return CheckedPlan{}, err
@@ -143,29 +155,21 @@ func (a *API) Replan(ctx context.Context, earlier CheckedPlan, want release.Want
 		return CheckedPlan{}, err
 	}
 	planned, err := p.addServices(ctx, want)
-	p.Digest = api.DigestOf(p.Steps)
-	return CheckedPlan{StackPlan: p.StackPlan, Release: planned.Release, State: p.state, Advice: p.advice, Updates: planned.Updates, images: earlier.images}, err
+	return CheckedPlan{Summary: p.Summary, Release: planned.Release, State: p.state, Updates: planned.Updates, images: earlier.images}, err
 }
 
 // planner compares a stack's objects with the swarm's state.
 type planner struct {
-	api.StackPlan
+	Summary
 	api   *API
 	state *store.Snapshot
 	name  string
-	// advice has those of the warnings that would be the same at every deploy of the file.
-	advice []string
 	// draft has the services, secrets and volumes of earlier steps.
 	draft pipeline.Draft
 	// freed are the ports that earlier steps stop publishing.
 	freed map[swarmapi.PublishedPort]bool
 	// created are the objects that earlier steps create or give new data. Those that are former versions have their IDs.
 	created map[swarmapi.ObjectName]string
-}
-
-func (p *planner) advise(texts ...string) {
-	p.Warnings = append(p.Warnings, texts...)
-	p.advice = append(p.advice, texts...)
 }
 
 func (p *planner) addObjects(ctx context.Context, wanted api.StackObjects) error {
@@ -214,7 +218,8 @@ func (p *planner) addNetwork(req network.CreateRequest) error {
 	if old := p.ownNetwork(req.Name); old != nil {
 		step = step.Existing(old.ID, old.Version, nil)
 		for _, c := range api.DiffSpecs(old.Spec, n.Spec) {
-			p.advise(fmt.Sprintf("network %s keeps its %s: networks cannot be changed, so give it another name in the file", req.Name, c.Field))
+			p.Warnings = append(p.Warnings, warning.Once(warning.NetworkUnchanged, req.Name+" "+c.Field,
+				"network %s keeps its %s: networks cannot be changed, so give it another name in the file", req.Name, c.Field))
 		}
 	} else if err = networkapi.CheckConflicts(p.state, n); err != nil {
 		return err

@@ -39,9 +39,7 @@ func (p *planner) addServices(ctx context.Context, want release.Wanted) (planned
 	}
 	planned = release.Plan(p.state.LastRelease(p.name), want, stackstate.Stack(p.state, p.name))
 	p.Notes = slices.Concat(p.Notes, planned.Notes)
-	p.Warnings = slices.Concat(p.Warnings, planned.Warnings)
-	p.advice = append(p.advice, planned.Advice...)
-	p.advise(homes.SplitWarnings(p.state, want.Services...)...)
+	p.Warnings = slices.Concat(p.Warnings, planned.Warnings, homes.SplitWarnings(p.state, want.Services...))
 	for _, shown := range planned.Steps() {
 		if err := p.addService(ctx, planned.Release.Step(shown.Name), shown); err != nil {
 			return planned, fmt.Errorf("service %s: %w", shown.Name, err)
@@ -92,7 +90,7 @@ func (p *planner) addService(ctx context.Context, step *object.ReleaseStep, show
 	}
 	spec := object.Copy(*step.Spec)
 	if step.Action == object.StepKeep {
-		p.advise(p.api.Services.SpecWarnings(spec)...)
+		p.Warnings = append(p.Warnings, p.api.Services.SpecWarnings(spec)...)
 		p.Steps = append(p.Steps, shown)
 		return nil
 	}
@@ -115,7 +113,6 @@ func (p *planner) try(ctx context.Context, name string, old *object.Service, spe
 		return err
 	}
 	p.Warnings = append(p.Warnings, c.Warnings...)
-	p.advise(c.Advice...)
 	p.draft.Services[name] = nil
 	if spec != nil {
 		p.draft.Services[name] = pipeline.Drafted(old, *spec)

@@ -17,6 +17,7 @@ import (
 	"skep/exec/dockerpath"
 	"skep/exec/imagetag"
 	"skep/store"
+	"skep/store/warning"
 )
 
 // Networks finds the networks that a service names.
@@ -37,7 +38,7 @@ type API struct {
 	// Added has the steps of the features that are not part of the core; see [API.Pipeline].
 	Added []pipeline.Step
 	// VolumeWarnings returns the warnings about a service's swarm volumes.
-	VolumeWarnings func(*pipeline.Change) (ofChange, advice []string)
+	VolumeWarnings func(*pipeline.Change) warning.List
 	// CheckSecret refuses the caller to create or remove the secret of a name, if a feature depends on it.
 	CheckSecret func(ctx context.Context, s *store.Snapshot, name string) error
 	// Replaced is called when the secret or config id has replaced the data of its name.

@@ -14,6 +14,7 @@ import (
 	"skep/store/custody"
 	"skep/store/labelspec"
 	"skep/store/object"
+	"skep/store/warning"
 )
 
 // A caller that changes several objects together has to know beforehand what each request would do. For services, the
@@ -108,7 +109,7 @@ func payloadID[O object.Object](t *store.Table[O], name ObjectName, planned map[
 type Pinned struct {
 	// Tag is the image's name, without a digest.
 	Tag      string
-	Warnings []string
+	Warnings warning.List
 	// IsUnknown is set if the image could not be looked up.
 	IsUnknown bool
 	// IsUnresolved is set if the service may not get the image that the tag's registry has now. Cause says why.
@@ -120,7 +121,7 @@ type Pinned struct {
 // has just built it, or "".
 func (a *API) PinImage(ctx context.Context, s *store.Snapshot, old *object.Service, spec *swarm.ServiceSpec, auth *registry.AuthConfig, builtID string) Pinned {
 	p := a.pinner(s, old, spec, auth)
-	var warnings []string
+	var warnings warning.List
 	if builtID != "" {
 		warnings = p.pinBuilt(ctx, builtID)
 	} else {

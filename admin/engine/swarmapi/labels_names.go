@@ -11,6 +11,7 @@ import (
 
 	"skep/store/httpspec"
 	"skep/store/labelspec"
+	"skep/store/warning"
 )
 
 const prefix = labelspec.Prefix
@@ -111,17 +112,19 @@ func sameLetters(a, b string) bool {
 
 // LabelWarnings names the labels of a spec that begin like Skep's own, and mean nothing to it, or more than their
 // names suggest.
-func LabelWarnings(spec swarm.ServiceSpec) (list []string) {
+func LabelWarnings(spec swarm.ServiceSpec) (list warning.List) {
 	all := known()
 	for _, labels := range []map[string]string{spec.Labels, ContainerOf(spec).Labels} {
 		for _, label := range slices.Sorted(maps.Keys(labels)) {
 			if strings.HasPrefix(strings.ToLower(label), prefix) && all[label] == "" && !httpspec.Ours(label) {
-				list = append(list, fmt.Sprintf("service %s: label %.80q has no effect, but may have one in a later version: names that start with %s are reserved for Skep", spec.Name, label, prefix))
+				list = append(list, warning.Once(warning.UnknownLabel, spec.Name+" "+label,
+					"service %s: label %.80q has no effect, but may have one in a later version: names that start with %s are reserved for Skep", spec.Name, label, prefix))
 			}
 		}
 	}
 	for _, route := range httpspec.SharingMaintenance(spec.Labels) {
-		list = append(list, fmt.Sprintf("service %s: the maintenance page also covers its route %s. To keep that route available, add the label %s=false",
+		list = append(list, warning.Once(warning.SharedMaintenance, spec.Name+" "+route.Name,
+			"service %s: the maintenance page also covers its route %s. To keep that route available, add the label %s=false",
 			spec.Name, route.Name, route.Label("maintenance")))
 	}
 	return list

@@ -16,6 +16,7 @@ import (
 	"skep/store/labelspec"
 	"skep/store/object"
 	"skep/store/tunnel"
+	"skep/store/warning"
 )
 
 // maxNamedPorts is how many newly opened ports a warning spells out.
@@ -25,12 +26,12 @@ const maxNamedPorts = 8
 type keepPrivate func(spec swarm.ServiceSpec, ports []swarm.PortConfig) string
 
 // openedWarnings tells of the ports that spec opens to strangers, and that old, which may be nil, did not.
-func (a *API) openedWarnings(s *store.Snapshot, old *object.Service, spec swarm.ServiceSpec, advice keepPrivate) []string {
+func (a *API) openedWarnings(s *store.Snapshot, old *object.Service, spec swarm.ServiceSpec, advice keepPrivate) warning.List {
 	text := describeOpened(cmp.Or(old, &object.Service{}).Spec, spec, httproute.Proxy(s) != nil, advice)
 	if text == "" || !a.swarmFacesInternet(s) {
 		return nil
 	}
-	return []string{text}
+	return warning.List{{Code: warning.PortsOpened, Subject: spec.Name, Text: text}}
 }
 
 func (a *API) swarmFacesInternet(s *store.Snapshot) bool {

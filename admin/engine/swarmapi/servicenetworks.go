@@ -1,8 +1,9 @@
 package swarmapi
 
 import (
-	"fmt"
 	"maps"
+	"slices"
+	"strings"
 
 	"github.com/moby/moby/api/types/swarm"
 
@@ -10,6 +11,7 @@ import (
 	"skep/net/endpoint"
 	"skep/store/labelspec"
 	"skep/store/object"
+	"skep/store/warning"
 )
 
 // checkEndpointOptions refuses the driver-opt of a service's networks with which no task
@@ -34,13 +36,14 @@ func checkEndpointOptions(networks []swarm.NetworkAttachmentConfig) error {
 }
 
 // endpointWarnings names the driver-opt of a service's networks that have no effect.
-func endpointWarnings(spec swarm.ServiceSpec) (warnings []string) {
+func endpointWarnings(spec swarm.ServiceSpec) (warnings warning.List) {
 	for _, n := range spec.TaskTemplate.Networks {
 		ofNode := maps.Clone(n.DriverOpts)
 		delete(ofNode, labelspec.FixedIPv4) // the leader obeys these two
 		delete(ofNode, labelspec.FixedIPv6)
 		if err := endpoint.Options(ofNode).CheckKeys(); err != nil {
-			warnings = append(warnings, fmt.Sprintf("service %s: %v", spec.Name, err))
+			warnings = append(warnings, warning.Once(warning.UnknownNetworkOption, spec.Name+" "+strings.Join(slices.Sorted(maps.Keys(ofNode)), " "),
+				"service %s: %v", spec.Name, err))
 		}
 	}
 	return warnings

@@ -8,6 +8,7 @@ import (
 	"skep/admin/engine/pipeline"
 	"skep/store"
 	"skep/store/object"
+	"skep/store/warning"
 )
 
 // labelsStep checks the skep.* labels, and makes those of the container apply, unless they stay dormant. A rollback
@@ -29,12 +30,12 @@ func labelsStep() pipeline.Step {
 }
 
 // dormantWarnings warns of the labels that have no effect after an update.
-func dormantWarnings(old *object.Service, spec swarm.ServiceSpec) []string {
+func dormantWarnings(old *object.Service, spec swarm.ServiceSpec) warning.List {
 	next := pipeline.Drafted(old, spec)
 	next.Options = LabelsApply(old, spec)
 	next.Devices = devicesApply(old, spec)
 	if text := DormantLabels(next, nil); text != "" {
-		return []string{text}
+		return warning.List{{Code: warning.DormantLabels, Subject: spec.Name, Text: text}}
 	}
 	return nil
 }

@@ -3,7 +3,6 @@ package swarmapi
 import (
 	"context"
 	"errors"
-	"fmt"
 	"net/http"
 	"slices"
 
@@ -19,6 +18,7 @@ import (
 	"skep/exec/imagetag"
 	"skep/store"
 	"skep/store/object"
+	"skep/store/warning"
 )
 
 // ImageName is a service's image in its parts. Either may be empty.
@@ -102,13 +102,13 @@ func imageLookup(r *http.Request) pipeline.ImageLookup {
 }
 
 // settle handles the image of a request to create or update a service.
-func (p *pinner) settle(ctx context.Context, lookup pipeline.ImageLookup) []string {
+func (p *pinner) settle(ctx context.Context, lookup pipeline.ImageLookup) warning.List {
 	warnings := p.choose(ctx, lookup)
 	p.mark(ctx)
 	return warnings
 }
 
-func (p *pinner) choose(ctx context.Context, lookup pipeline.ImageLookup) []string {
+func (p *pinner) choose(ctx context.Context, lookup pipeline.ImageLookup) warning.List {
 	if p.name.Tag == "" {
 		return nil
 	}
@@ -125,7 +125,8 @@ func (p *pinner) choose(ctx context.Context, lookup pipeline.ImageLookup) []stri
 	case lookup.Dropped && SplitImage(&p.old.Spec).Digest != "":
 		return p.pin(ctx)
 	case lookup.Dropped && len(api.DiffSpecs(p.old.Spec, *p.spec)) == 0:
-		return []string{fmt.Sprintf("nothing has changed: image %s is not pinned to a digest, so only --force makes the tasks pull it again", p.name.Tag)}
+		return warning.List{warning.New(warning.ImageNotPinned, p.spec.Name,
+			"nothing has changed: image %s is not pinned to a digest, so only --force makes the tasks pull it again", p.name.Tag)}
 	case p.running != "":
 		return p.unpin(ctx)
 	}
@@ -133,7 +134,7 @@ func (p *pinner) choose(ctx context.Context, lookup pipeline.ImageLookup) []stri
 }
 
 // pin adds the digest to the image, so that all tasks run the same one.
-func (p *pinner) pin(ctx context.Context) []string {
+func (p *pinner) pin(ctx context.Context) warning.List {
 	if p.name.Tag == "" || p.name.Digest != "" {
 		return nil
 	}
@@ -141,29 +142,32 @@ func (p *pinner) pin(ctx context.Context) []string {
 	if err != nil {
 		p.isUnknown = true
 		p.isUnresolved, p.cause = true, err.Error()
-		return p.keep(fmt.Sprintf("unable to pin image %s to digest: %v", p.spec.TaskTemplate.ContainerSpec.Image, err))
+		return p.keep(warning.New(warning.ImageUnresolved, p.spec.Name,
+			"unable to pin image %s to digest: %v", p.spec.TaskTemplate.ContainerSpec.Image, err))
 	}
 	return p.take(ctx, found)
 }
 
 // pinBuilt pins the image with an ID, which this node has built under the tag. The tag may mean another build by now.
-func (p *pinner) pinBuilt(ctx context.Context, id string) []string {
+func (p *pinner) pinBuilt(ctx context.Context, id string) warning.List {
 	lookup, cancel := context.WithTimeout(ctx, LookupTimeout)
 	defer cancel()
 	found, err := p.api.ResolveImage(lookup, p.name.Tag+"@"+id, p.auth)
 	if err != nil { // a load balancer may have led the build to another manager
-		return append(p.pin(ctx), fmt.Sprintf("this manager does not have the image that was built as %s, so service %s gets the newest image with that name", p.name.Tag, p.spec.Name))
+		return append(p.pin(ctx), warning.New(warning.BuiltImageMissing, p.spec.Name,
+			"this manager does not have the image that was built as %s, so service %s gets the newest image with that name", p.name.Tag, p.spec.Name))
 	}
 	return p.take(ctx, found)
 }
 
 // unpin handles a tag that comes without the digest that it had. The client wants none, or
 // could not look it up; then each task would run whichever image its node has.
-func (p *pinner) unpin(ctx context.Context) []string {
+func (p *pinner) unpin(ctx context.Context) warning.List {
 	found, err := p.resolve(ctx)
 	switch {
 	case err != nil:
-		return p.keep(fmt.Sprintf("image %s could not be looked up: %v", p.name.Tag, err))
+		return p.keep(warning.New(warning.ImageUnresolved, p.spec.Name,
+			"image %s could not be looked up: %v", p.name.Tag, err))
 	case found.Source == imagetag.Stale:
 		return p.take(ctx, found)
 	}
@@ -171,7 +175,7 @@ func (p *pinner) unpin(ctx context.Context) []string {
 }
 
 // followLookup handles an image that the client has just looked up, without its registry's answer.
-func (p *pinner) followLookup(ctx context.Context, found imagetag.Resolution) []string {
+func (p *pinner) followLookup(ctx context.Context, found imagetag.Resolution) warning.List {
 	if found.Source == imagetag.Stale && p.auth != nil { // the client may have asked without the service's login
 		if again, err := p.resolve(ctx); err == nil {
 			found = again
@@ -181,7 +185,7 @@ func (p *pinner) followLookup(ctx context.Context, found imagetag.Resolution) []
 }
 
 // checkPinned handles a digest that the client has chosen.
-func (p *pinner) checkPinned(ctx context.Context) []string {
+func (p *pinner) checkPinned(ctx context.Context) warning.List {
 	if p.running == p.name.Digest && p.old.Spec.TaskTemplate.ForceUpdate != p.spec.TaskTemplate.ForceUpdate {
 		return p.force(ctx)
 	}
@@ -189,12 +193,13 @@ func (p *pinner) checkPinned(ctx context.Context) []string {
 }
 
 // force takes an image that was built or loaded since the service's last change. As in Docker, it takes none from a registry.
-func (p *pinner) force(ctx context.Context) []string {
+func (p *pinner) force(ctx context.Context) warning.List {
 	found, err := p.resolve(ctx)
 	switch {
 	case err != nil, found.Descriptor.Digest == p.running:
 	case found.Source == imagetag.Registry:
-		return []string{fmt.Sprintf("the registry has a different image for %[1]s, but the service keeps its current image: use '--image %[1]s' to update it", p.name.Tag)}
+		return warning.List{warning.New(warning.NewerImageNotTaken, p.spec.Name,
+			"the registry has a different image for %[1]s, but the service keeps its current image: use '--image %[1]s' to update it", p.name.Tag)}
 	case found.Source == imagetag.Made && p.isFresh(found):
 		return p.take(ctx, found)
 	}
@@ -231,29 +236,35 @@ func (p *pinner) resolve(ctx context.Context) (imagetag.Resolution, error) {
 }
 
 // take pins the image, unless it is stale and the service may have a newer one.
-func (p *pinner) take(ctx context.Context, found imagetag.Resolution) []string {
+func (p *pinner) take(ctx context.Context, found imagetag.Resolution) warning.List {
 	changes := p.running != "" && p.running != found.Descriptor.Digest
 	if found.Source == imagetag.Stale {
 		p.isUnresolved, p.cause = true, found.Cause
 	}
+	ofLookup := warning.Warning{Code: warning.ImageLookup, Subject: p.spec.Name, Text: found.Warning}
 	if changes && found.Source == imagetag.Stale && !found.At.After(p.old.UpdatedAt) {
-		return p.keep(found.Warning)
+		return p.keep(ofLookup)
 	}
 	if changes && found.Unchecked && !found.At.After(p.old.UpdatedAt) && p.runsPulled(ctx) {
 		// The registry's image has taken the place of this build, which an outage must not bring back.
 		p.isUnresolved, p.cause = true, found.Cause
-		return p.keep(fmt.Sprintf("image %s could not be looked up in its registry", p.name.Tag))
+		return p.keep(warning.New(warning.ImageUnresolved, p.spec.Name,
+			"image %s could not be looked up in its registry", p.name.Tag))
 	}
 	p.taken = &found
-	warnings := []string{found.Warning}
+	var warnings warning.List
+	if ofLookup.Text != "" {
+		warnings = append(warnings, ofLookup)
+	}
 	if changes && found.Source == imagetag.Made && p.older(ctx, found) {
-		warnings = append(warnings, fmt.Sprintf("image %s is older than the one that the service ran: to return to the previous image, run 'docker service rollback %s'", p.name.Tag, p.spec.Name))
+		warnings = append(warnings, warning.New(warning.ImageOlder, p.spec.Name,
+			"image %s is older than the one that the service ran: to return to the previous image, run 'docker service rollback %s'", p.name.Tag, p.spec.Name))
 	}
 	if found.Descriptor.Digest != p.name.Digest {
 		p.spec.TaskTemplate.ContainerSpec.Image = p.name.Tag + "@" + found.Descriptor.Digest.String()
 		api.SetPlatforms(p.spec, found.DistributionInspect)
 	}
-	return slices.DeleteFunc(warnings, func(w string) bool { return w == "" })
+	return warnings
 }
 
 // older reports whether the running image got the tag after the one that was found.
@@ -268,9 +279,9 @@ func (p *pinner) runsPulled(ctx context.Context) bool {
 }
 
 // keep leaves the service the digest that it has under the tag, if any.
-func (p *pinner) keep(why string) []string {
+func (p *pinner) keep(why warning.Warning) warning.List {
 	if p.running == "" {
-		return []string{why}
+		return warning.List{why}
 	}
 	was, now := p.old.Spec.TaskTemplate, &p.spec.TaskTemplate
 	now.ContainerSpec.Image = was.ContainerSpec.Image
@@ -280,5 +291,6 @@ func (p *pinner) keep(why string) []string {
 		}
 		now.Placement.Platforms = slices.Clone(was.Placement.Platforms)
 	}
-	return []string{why + "; the service keeps the image that it runs"}
+	why.Text += "; the service keeps the image that it runs"
+	return warning.List{why}
 }

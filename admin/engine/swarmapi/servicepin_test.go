@@ -82,7 +82,7 @@ func TestPinner_FollowsTheManual(t *testing.T) {
 		if tt.lookedUp {
 			a.lookups.add("docker.io/library/app:1", *tt.found)
 		}
-		warning := strings.Join(a.pinner(store.New().Snapshot(), old, &spec, nil).settle(t.Context(), imageLookup(httptest.NewRequest(http.MethodPost, "/?"+tt.query, nil))), "\n")
+		warning := strings.Join(a.pinner(store.New().Snapshot(), old, &spec, nil).settle(t.Context(), imageLookup(httptest.NewRequest(http.MethodPost, "/?"+tt.query, nil))).Texts(), "\n")
 		if got := spec.TaskTemplate.ContainerSpec.Image; got != tt.want || (warning == "") != (tt.warning == "") || !strings.Contains(warning, tt.warning) {
 			t.Errorf("%s: %s, %q; want %s, %q", tt.name, got, warning, tt.want, tt.warning)
 		}
@@ -110,7 +110,7 @@ func TestDistribution_PassesOnARefusalAndTheNextRequestIsStillPinned(t *testing.
 			t.Errorf("the lookup returned %v", err)
 		}
 		spec := swarm.ServiceSpec{TaskTemplate: swarm.TaskSpec{ContainerSpec: &swarm.ContainerSpec{Image: "app:1"}}}
-		a.pinner(store.New().Snapshot(), nil, &spec, tt.login).settle(t.Context(), imageLookup(httptest.NewRequest(http.MethodPost, "/", nil)))
+		a.pinner(store.New().Snapshot(), nil, &spec, tt.login).settle(t.Context(), imageLookup(httptest.NewRequest(http.MethodPost, "/", nil))).Texts()
 		if got := spec.TaskTemplate.ContainerSpec.Image; got != "app:1@"+tt.want.String() {
 			t.Errorf("with the login %v: got %s", tt.login, got)
 		}

@@ -178,7 +178,7 @@ func (a *API) createService(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	admin.NameObject(r.Context(), c.New.ID)
-	return httpapi.WriteJSON(w, http.StatusCreated, swarm.ServiceCreateResponse{ID: c.New.ID, Warnings: slices.Concat(c.Warnings, c.Advice)})
+	return httpapi.WriteJSON(w, http.StatusCreated, swarm.ServiceCreateResponse{ID: c.New.ID, Warnings: c.Warnings.Texts()})
 }
 
 // tryService refuses a spec as createService would, apart from its name and volumes, and changes nothing.
@@ -219,7 +219,7 @@ func (a *API) updateService(w http.ResponseWriter, r *http.Request) error {
 	if err = a.Change(r.Context(), c); err != nil {
 		return err
 	}
-	return httpapi.WriteJSON(w, http.StatusOK, swarm.ServiceUpdateResponse{Warnings: slices.Concat(c.Warnings, c.Advice)})
+	return httpapi.WriteJSON(w, http.StatusOK, swarm.ServiceUpdateResponse{Warnings: c.Warnings.Texts()})
 }
 
 func (a *API) removeService(_ http.ResponseWriter, r *http.Request) error {

@@ -30,5 +30,5 @@ func (a *API) Undeployed(ctx context.Context, s *store.Snapshot, spec swarm.Serv
 	svc := pipeline.Drafted(nil, spec)
 	svc.Auth = logins.For(c.Image)
 	svc.Options, svc.Devices = LabelsApply(nil, spec), devicesApply(nil, spec)
-	return svc, a.pinner(s, nil, &svc.Spec, svc.Auth).pin(ctx), nil
+	return svc, a.pinner(s, nil, &svc.Spec, svc.Auth).pin(ctx).Texts(), nil
 }

@@ -1,7 +1,6 @@
 package swarmapi
 
 import (
-	"fmt"
 	"path"
 	"slices"
 	"strings"
@@ -10,6 +9,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/store/object"
+	"skep/store/warning"
 )
 
 // initialPasswords are the variables that the images of common databases read only when they create their data. With the
@@ -17,7 +17,7 @@ import (
 const initialPasswords = "POSTGRES_PASSWORD MYSQL_PASSWORD MYSQL_ROOT_PASSWORD MARIADB_PASSWORD MARIADB_ROOT_PASSWORD MONGO_INITDB_ROOT_PASSWORD"
 
 // passwordWarnings warns of a new password that a database ignores, and that so locks its clients out.
-func passwordWarnings(old *object.Service, spec swarm.ServiceSpec) (warnings []string) {
+func passwordWarnings(old *object.Service, spec swarm.ServiceSpec) (warnings warning.List) {
 	was, now := old.Spec.TaskTemplate.ContainerSpec, spec.TaskTemplate.ContainerSpec
 	if was == nil || now == nil {
 		return nil
@@ -27,8 +27,9 @@ func passwordWarnings(old *object.Service, spec swarm.ServiceSpec) (warnings []s
 	}
 	for name := range strings.FieldsSeq(initialPasswords) {
 		if changesValue(was, now, name) || changesSecret(was, now, name+"_FILE") {
-			warnings = append(warnings, fmt.Sprintf("service %s gets a new %s, but an existing database keeps its current password: "+
-				"if the two differ, change it in the database too", spec.Name, name))
+			warnings = append(warnings, warning.New(warning.PasswordIgnored, spec.Name+" "+name,
+				"service %s gets a new %s, but an existing database keeps its current password: "+
+					"if the two differ, change it in the database too", spec.Name, name))
 		}
 	}
 	return warnings

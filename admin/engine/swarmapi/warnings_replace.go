@@ -2,7 +2,6 @@ package swarmapi
 
 import (
 	"context"
-	"fmt"
 	"path"
 	"slices"
 	"sync"
@@ -17,6 +16,7 @@ import (
 	"skep/store/homes"
 	"skep/store/labelspec"
 	"skep/store/object"
+	"skep/store/warning"
 )
 
 // An image can add a health check and volumes, which the spec does not show. Reading the image may need its registry, so
@@ -50,14 +50,15 @@ func (a *API) inspectOnce(ctx context.Context, s *store.Snapshot, svc *object.Se
 }
 
 // healthWarnings warns of an update that the service's health check cannot stop.
-func healthWarnings(s *store.Snapshot, old *object.Service, spec swarm.ServiceSpec, running inspection) []string {
+func healthWarnings(s *store.Snapshot, old *object.Service, spec swarm.ServiceSpec, running inspection) warning.List {
 	if !labelspec.ReportsHealth(spec.Labels) || object.ScaledToZero(&spec) {
 		return nil
 	}
 	if !endsTasks(s, old, spec) || !hasHealthCheck(spec, running) {
 		return nil
 	}
-	return []string{fmt.Sprintf("service %s has the label %s=%s, so this update succeeds even if the new tasks are unhealthy: check 'skep status' afterwards, or set the label to %s",
+	return warning.List{warning.New(warning.HealthNotEnforced, spec.Name,
+		"service %s has the label %s=%s, so this update succeeds even if the new tasks are unhealthy: check 'skep status' afterwards, or set the label to %s",
 		spec.Name, labelspec.Health, labelspec.HealthReport, labelspec.HealthEnforce)}
 }
 
@@ -71,7 +72,7 @@ func hasHealthCheck(spec swarm.ServiceSpec, running inspection) bool {
 }
 
 // anonymousWarnings names the anonymous volumes that an update leaves behind. old may be nil.
-func anonymousWarnings(s *store.Snapshot, old *object.Service, spec swarm.ServiceSpec, running inspection) (warnings []string) {
+func anonymousWarnings(s *store.Snapshot, old *object.Service, spec swarm.ServiceSpec, running inspection) (warnings warning.List) {
 	// Replicas expect to be replaced.
 	runsOne := old != nil && old.Spec.Mode.Replicated != nil && s.CountTasks(old.ID).Running == 1
 	if !runsOne || !endsTasks(s, old, spec) {
@@ -82,22 +83,24 @@ func anonymousWarnings(s *store.Snapshot, old *object.Service, spec swarm.Servic
 			return !isAnonymous(m) && path.Clean(m.Target) == point.Destination
 		})
 		if isWritten := point.Type == mount.TypeVolume && point.RW; isWritten && !isNamed {
-			warnings = append(warnings, fmt.Sprintf("the next task of service %s starts without the files at %s, which are in the anonymous volume %s "+
-				"until the old task is removed from the task history ('skep service ps %[1]s' shows its node): to keep files there, mount a named volume", old.Spec.Name, point.Destination, point.Name))
+			warnings = append(warnings, warning.New(warning.AnonymousVolumeLeft, old.Spec.Name+" "+point.Destination,
+				"the next task of service %s starts without the files at %s, which are in the anonymous volume %s "+
+					"until the old task is removed from the task history ('skep service ps %[1]s' shows its node): to keep files there, mount a named volume", old.Spec.Name, point.Destination, point.Name))
 		}
 	}
 	return warnings
 }
 
 // newAnonymousWarnings names the anonymous volumes of a new service with one task, before they have files to lose.
-func newAnonymousWarnings(spec swarm.ServiceSpec) (warnings []string) {
+func newAnonymousWarnings(spec swarm.ServiceSpec) (warnings warning.List) {
 	r := spec.Mode.Replicated
 	if hasOneTask := r != nil && (r.Replicas == nil || *r.Replicas == 1); !hasOneTask {
 		return nil
 	}
 	for _, m := range object.MountsOf(&spec.TaskTemplate) {
 		if isAnonymous(m) && !m.ReadOnly {
-			warnings = append(warnings, fmt.Sprintf("each task of service %s gets a new anonymous volume at %s: to keep files there, mount a named volume", spec.Name, m.Target))
+			warnings = append(warnings, warning.Once(warning.AnonymousVolume, spec.Name+" "+m.Target,
+				"each task of service %s gets a new anonymous volume at %s: to keep files there, mount a named volume", spec.Name, m.Target))
 		}
 	}
 	return warnings

@@ -1,7 +1,6 @@
 package volumeapi
 
 import (
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -15,11 +14,12 @@ import (
 	"skep/store/labelspec"
 	"skep/store/object"
 	"skep/store/volumes"
+	"skep/store/warning"
 )
 
 // Warnings returns the warnings about a service's volumes: that its new spec ends backups, reduces copies or prevents a
-// failover, and as advice, that some of its data is not copied, or that it cannot be updated start-first.
-func Warnings(c *pipeline.Change) (ofChange, advice []string) {
+// failover, that some of its data is not copied, or that it cannot be updated start-first.
+func Warnings(c *pipeline.Change) warning.List {
 	d := newDraft(c.State)
 	if c.Is(pipeline.Plan) {
 		// The same file is about to give the stack's other services the same volume options. The plan looks at
@@ -27,8 +27,8 @@ func Warnings(c *pipeline.Change) (ofChange, advice []string) {
 		stack := c.Spec.Labels[volumes.StackLabel]
 		return warnings(d, c.Old, *c.Spec, func(o *object.Service) bool { return stack != "" && o.Spec.Labels[volumes.StackLabel] == stack })
 	}
-	ended, advice := warnings(d, c.Old, *c.Spec, func(*object.Service) bool { return false })
-	return slices.Concat(ended, d.FailoverWarnings()), advice
+	all := warnings(d, c.Old, *c.Spec, func(*object.Service) bool { return false })
+	return append(all, d.FailoverWarnings()...).OnceLast()
 }
 
 func newDraft(s *store.Snapshot) Draft {
@@ -36,7 +36,7 @@ func newDraft(s *store.Snapshot) Draft {
 }
 
 // FailoverWarnings names the failovers that volumes with copies: 1 prevent in the draft, and do not prevent yet.
-func (d Draft) FailoverWarnings() (list []string) {
+func (d Draft) FailoverWarnings() (list warning.List) {
 	if len(d.Volumes) == 0 {
 		return nil
 	}
@@ -44,7 +44,7 @@ func (d Draft) FailoverWarnings() (list []string) {
 	after := volumes.PreventedFailovers(d.State, d.services(), d.Volumes)
 	for _, name := range slices.Sorted(maps.Keys(after)) {
 		if !slices.Equal(before[name], after[name]) {
-			list = append(list, api.UncopiedWarning(name, after[name]))
+			list = append(list, warning.Warning{Code: warning.FailoverPrevented, Subject: name, Text: api.UncopiedWarning(name, after[name])})
 		}
 	}
 	return list
@@ -52,14 +52,14 @@ func (d Draft) FailoverWarnings() (list []string) {
 
 // warnings works out how spec would change the records of its volumes, and describes the drawbacks. Other services
 // may declare options for the same volumes, and count unless ignored returns true for them. It adds the changes to d.
-func warnings(d Draft, old *object.Service, spec swarm.ServiceSpec, ignored func(*object.Service) bool) (ended, advice []string) {
+func warnings(d Draft, old *object.Service, spec swarm.ServiceSpec, ignored func(*object.Service) bool) warning.List {
 	s := d.State
 	svc := &object.Service{Service: swarm.Service{Spec: spec}}
 	if old != nil {
 		svc.ID = old.ID
 	}
 	if !volumes.Concerns(s, svc) {
-		return nil, nil
+		return nil
 	}
 	others := slices.DeleteFunc(slices.Collect(s.Services.All()), func(o *object.Service) bool { return o.Spec.Name == spec.Name || ignored(o) })
 	edits, _ := volumes.Declare(s, old, svc, others, nil) // the check of the service reports a refusal
@@ -67,17 +67,18 @@ func warnings(d Draft, old *object.Service, spec swarm.ServiceSpec, ignored func
 	for _, e := range edits {
 		d.Volumes[e.New.Name] = e.New
 	}
-	advice = uncopied(svc, edits)
+	all := slices.Concat(volumes.EndedProtection(s, edits), uncopied(svc, edits))
 	if name := volumes.StopsFirst(s, svc); name != "" && volumes.StartsFirst(svc) {
-		advice = append(advice, fmt.Sprintf("service %s is updated stop-first, because with start-first two of its tasks would write to volume %s: "+
-			"if they can share their files, run 'skep volume update %[2]s -o shared=true'", spec.Name, name))
+		all = append(all, warning.Once(warning.StopsFirst, spec.Name+" "+name,
+			"service %s is updated stop-first, because with start-first two of its tasks would write to volume %s: "+
+				"if they can share their files, run 'skep volume update %[2]s -o shared=true'", spec.Name, name))
 	}
-	return volumes.EndedProtection(s, edits), advice
+	return all
 }
 
 // uncopied warns if a service has a volume with standby copies, and also keeps data in a local volume or a directory.
 // That data is not copied, so it would stay on a lost node when a standby takes over.
-func uncopied(svc *object.Service, edits []*volumes.Edit) (list []string) {
+func uncopied(svc *object.Service, edits []*volumes.Edit) (list warning.List) {
 	i := slices.IndexFunc(edits, func(e *volumes.Edit) bool { return volumes.OptionsOf(e.New).Copies > 1 })
 	if i < 0 {
 		return nil
@@ -87,8 +88,9 @@ func uncopied(svc *object.Service, edits []*volumes.Edit) (list []string) {
 		isTemplate := strings.Contains(data, "{{")
 		isLocalData := !ofSwarm && !isTemplate
 		if isLocalData && !labelspec.DataAnywhere(svc.Spec.Labels)(data) {
-			list = append(list, fmt.Sprintf("service %s also has data in %s, which is not copied with volume %s and would be lost with its node: "+
-				"keep it in a volume with the driver %s", svc.Spec.Name, labelspec.DescribeData(data), edits[i].New.Name, object.VolumeDriver))
+			list = append(list, warning.Once(warning.DataNotCopied, svc.Spec.Name+" "+data,
+				"service %s also has data in %s, which is not copied with volume %s and would be lost with its node: "+
+					"keep it in a volume with the driver %s", svc.Spec.Name, labelspec.DescribeData(data), edits[i].New.Name, object.VolumeDriver))
 		}
 	}
 	return list

@@ -179,7 +179,7 @@ func TestSharing_NamesWhatIsSplitOrLeftBehind(t *testing.T) {
 				t.Errorf("tie: %q", got)
 			}
 			spec := tt.deploy.spec("b")
-			got := append(homes.ReplacementWarnings(s.Snapshot(), spec), homes.SplitWarnings(s.Snapshot(), spec)...)
+			got := append(homes.ReplacementWarnings(s.Snapshot(), spec), homes.SplitWarnings(s.Snapshot(), spec)...).Texts()
 			if len(got) != min(len(tt.warning), 1) || !strings.HasPrefix(strings.Join(got, ""), tt.warning) {
 				t.Errorf("warnings: %q", got)
 			}
