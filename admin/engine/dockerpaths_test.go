@@ -30,7 +30,7 @@ func TestService_GetsNoNewEmptyFolderInPlaceOfDockersFiles(t *testing.T) {
 	// The worker does not answer, and may have Docker.
 	w.put(mounting("anywhere", "1", logs), "")
 
-	// An earlier version has accepted this one.
+	// This one was stored without the check.
 	w.m.store.Write(t, func(tx *store.Tx) { store.CreateService(tx, mounting("old", "1", logs, here), nil) })
 	w.put(mounting("old", "2", logs, here), "")
 	w.release(mounting("old", "3", logs, here))

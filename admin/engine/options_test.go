@@ -75,7 +75,7 @@ func TestOptions_ApplyOnlyWhenSomebodyWithTheRightsAsks(t *testing.T) {
 	}
 }
 
-// A version of level 4 applied the other options of a service, and stored skep.gpus unchecked.
+// A stored service may have checked options, and a label skep.gpus that nobody has checked.
 func TestOptions_GiveGPUsOnlyOnceTheyAreChecked(t *testing.T) {
 	m := initialised(t)
 	n := newNodeWith(t, func(c *engine.Config) { c.Swarm = m.membership })

@@ -16,7 +16,7 @@ func TestOperator_APreDeployCommandIsCheckedLikeTheTask(t *testing.T) {
 	const scale = `{"Mode":{"Replicated":{"Replicas":3}}}`
 	for name, tt := range map[string]struct {
 		change    string
-		unchecked bool // an earlier version has stored the label
+		unchecked bool // the label was stored without a check
 		want      int
 	}{
 		"a scale":                       {change: scale, want: http.StatusOK},

@@ -450,7 +450,7 @@ func TestVolumes_AreSharedByTheServicesOfOneFile(t *testing.T) {
 		spec.UpdateConfig = &swarm.UpdateConfig{Order: swarm.UpdateOrderStartFirst}
 		return spec
 	}
-	// This is what earlier versions deploy.
+	// A stored stack may have such a volume: it is shared, and lists no partners.
 	w.do("POST /volumes/create", volume.CreateRequest{Name: "pg", Driver: "skep", DriverOpts: pairsOf([]string{"shared=true"}), Labels: service("db", "").Labels}, "")
 	if reply := w.do("POST /services/create", service("db", ""), ""); !strings.Contains(reply, "is updated stop-first") {
 		t.Errorf("the reply is %s", reply)

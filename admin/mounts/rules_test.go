@@ -101,7 +101,7 @@ func TestRule3_TheDashboardKeepsTheFoldersOfAStackFile(t *testing.T) {
 func TestRule3_AMountChangesWithTheFile(t *testing.T) {
 	w := world{}.deployed(t, web("./init:/d:ro"))
 	w.expect(t, web("./init:/d"), "the new volume")
-	w.decided = nil // an early version guessed files for some writable folders, and recorded nothing
+	w.decided = nil // a stored stack may have files for a writable folder, and no decision
 	w.deployed(t, web("./init:/d")).expect(t, web("./init:/d"), "is uploaded with the stack")
 }
 

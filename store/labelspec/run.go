@@ -18,8 +18,8 @@ const RunPrefix = "skep-run-"
 // updates it more often as a heartbeat, so the leader removes only a run whose manager is gone.
 const RunLease = time.Minute
 
-// IsRun reports whether a service is a run. It also checks the name, because an early version of Skep let users set the
-// label on any service.
+// IsRun reports whether a service is a run. It also checks the name, because a stored service may have the label from a
+// user.
 func IsRun(a swarm.Annotations) bool {
 	return strings.HasPrefix(a.Name, RunPrefix) && a.Labels[Run] != ""
 }

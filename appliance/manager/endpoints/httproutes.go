@@ -12,11 +12,10 @@ import (
 
 // An HTTP route sends the requests for a host name and a path to a service. The nodes' proxies learn of routes,
 // certificates and ACME challenges as edge facts ([wire.EdgeFact]): items with an ID in the view of the networks that
-// the leader sends to each node. This file derives those facts from the store, and reduces them for nodes that run
-// earlier versions.
+// the leader sends to each node. This file derives those facts from the store.
 
-// noHost replaces the host of a route's authentication service if that service is missing. No route leads to it, so a
-// proxy of any version then admits nobody.
+// noHost replaces the host of a route's authentication service if that service is missing. No route leads to it, so the
+// proxy then admits nobody.
 const noHost = "removed.invalid"
 
 // routeFacts returns the HTTP routes of a service, and the certificates that they have from secrets.

@@ -50,7 +50,7 @@ func MakeFinish(in Input, moved []Group) (f Finish) {
 func (f *Finish) addCopy(in Input, m Machine, c api.SurveyedCopy) {
 	original := m.Volumes[c.Name]
 	inSwarm := in.Docker.hasNode(m.DockerNode)
-	fromOtherMachine := c.Origin != "" && c.Origin != m.DockerNode // earlier versions recorded no origin
+	fromOtherMachine := c.Origin != "" && c.Origin != m.DockerNode // a copy's record may have no origin
 	why := ""
 	switch {
 	case c.Placed && !inSwarm:
