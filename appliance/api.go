@@ -5,9 +5,8 @@ import (
 
 	"skep/admin"
 	"skep/admin/engine"
-	"skep/admin/mounts"
+	"skep/appliance/features"
 	"skep/appliance/hostos"
-	"skep/appliance/manager/rebalancer"
 	"skep/appliance/manager/scheduler"
 	"skep/appliance/openports"
 	"skep/appliance/swarmbackup"
@@ -17,9 +16,10 @@ import (
 
 // newAPI connects the handlers of Docker's API to the parts of the node. Package admin may not import exec or net, so
 // it declares interfaces, and they are all filled in here.
-func (n *node) newAPI() (*engine.API, error) {
+func (n *node) newAPI(added features.List) (*engine.API, error) {
 	ports := &openports.Survey{Name: n.machine.host.Name, Own: n.network.Own, Plane: n.network.Plane, Containers: n.workloads.containers}
 	return engine.New(engine.Config{
+		Features:         added.ForAPI(),
 		Swarm:            hostos.GuardSwarm(n.member.membership),
 		Backups:          n.member.membership,
 		Targets:          swarmbackup.Targets{Images: n.images.transfers},
@@ -39,25 +39,21 @@ func (n *node) newAPI() (*engine.API, error) {
 		LocalNetworks:    n.network.Own,
 		Overlays:         n.network.Plane,
 		NetworksPrepared: n.network.Prepared.Load,
-		Machine:          n.diagnosis.facts,
-		Crowded:          rebalancer.Crowded,
-		Routed:           n.member.membership.Routed,
+		Examine:          n.diagnosis.examine,
+		Disks:            n.machine.disks.List,
+		Checks:           n.diagnosis.swarmChecks(),
 		Reports:          n.diagnosis.reports.All,
 		Memory:           &n.diagnosis.reports.Memory,
 		OwnKey:           func() seal.Secret { return n.member.keys.UnlockKey() },
 		HoldStop:         n.stops.hold,
 		NeverOlder:       n.machine.nextBoot.Levels.NeverOlder(),
 		Readdress:        n.member.membership.Readdress,
-		ReadCompose:      mounts.ReadObjects,
 		ChooseHome:       scheduler.HomeFor,
-		Self:             n.front,
-		Audit:            func(r admin.Record) error { return n.audits.main.Append(r) },
 		Ports:            ports.List,
 		FacesInternet:    ports.FacesInternet,
 		Usages:           taskUsages(n.workloads.containers),
 		OS:               n.machine.os(),
-		MachineRoutes:    n.featureRoutes(),
-		Proxy:            n.network.Proxy,
+		MachineRoutes:    n.partRoutes(),
 		DockerPaths:      n.workloads.dockerPaths(),
 		Volatile:         hostos.InMemory,
 		TaskLogs:         n.newLogReader(),
@@ -79,16 +75,19 @@ func (n *node) newAPI() (*engine.API, error) {
 // openAPI makes an unlocked node serve its full API. It builds the handlers and the audit log, applies the node file,
 // and only then passes the handler to the listeners.
 func (n *node) openAPI(ctx context.Context) (err error) {
-	if n.api, err = n.newAPI(); err != nil {
+	added := n.listFeatures()
+	if n.api, err = n.newAPI(added); err != nil {
 		return err
 	}
+	n.added = added.Work()
+	n.diagnosis.added = n.added.Problems
 	if n.audits.main, err = n.audits.open("audit", n.member.keys.Keyring()); err != nil {
 		return err
 	}
 	mon := monitor{
 		Version: Version, Hostname: n.machine.host.Name(), Disks: n.machine.disks.List, Recorder: n.recorder, Logger: n.logger,
 		Membership: n.member.membership, Reporter: n.diagnosis.reporter, Containers: n.workloads.containers, Networks: n.network.Sample, Facts: n.api.Facts,
-		Proxy: n.network.Proxy.Traffic,
+		Proxy: n.network.Proxy.Traffic, Certificate: n.member.certificate,
 	}
 	mux, err := admin.NewMux(admin.MuxConfig{
 		Routes: n.routes(mon),

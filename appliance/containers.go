@@ -226,3 +226,12 @@ func (w *workloads) hasVolume(ctx context.Context, name string) bool {
 	_, err := w.volumes.Inspect(ctx, name)
 	return !errdefs.IsNotFound(err)
 }
+
+// memoryLimit returns -1 for a container that has been removed.
+func (w *workloads) memoryLimit(ctx context.Context, id string) int64 {
+	c, err := w.containers.Inspect(ctx, id, false)
+	if err != nil {
+		return -1
+	}
+	return c.HostConfig.Memory
+}

@@ -15,6 +15,7 @@ import (
 	"skep/admin/config"
 	"skep/appliance/hostos"
 	"skep/appliance/nodefile"
+	"skep/appliance/parts"
 )
 
 // front has the listeners of the admin API.
@@ -91,12 +92,12 @@ func (f *front) listenForPool(ctx context.Context, c admin.ListenConfig) ([]net.
 
 // Serve serves the API's listeners until ctx ends. It calls answered after each request.
 func (f *front) Serve(ctx context.Context, answered func()) error {
-	return run(ctx, []part{
-		{"listeners", func(ctx context.Context) error { return f.serve(ctx, f.listeners, answered) }},
-		{"listener for users", func(ctx context.Context) error { return f.ServeUsers(ctx, answered) }},
-		{"socket of the pool", func(ctx context.Context) error {
+	return parts.Run(ctx, []parts.Loop{
+		parts.NewLoop("listeners", func(ctx context.Context) error { return f.serve(ctx, f.listeners, answered) }),
+		parts.NewLoop("listener for users", func(ctx context.Context) error { return f.ServeUsers(ctx, answered) }),
+		parts.NewLoop("socket of the pool", func(ctx context.Context) error {
 			return f.serve(context.WithValue(ctx, poolSocketKey{}, true), f.poolListeners, answered)
-		}},
+		}),
 	})
 }
 

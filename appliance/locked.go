@@ -20,6 +20,7 @@ import (
 	"skep/appliance/hostos"
 	"skep/appliance/keystore"
 	"skep/appliance/membership"
+	"skep/appliance/parts"
 	"skep/exec/containers/record"
 	"skep/pki/identity"
 	"skep/pki/seal"
@@ -45,7 +46,7 @@ func (n *node) runLocked(ctx context.Context, why error) error {
 		n.logger.WarnContext(ctx, "could not start the keeper process; the managers will consider this locked node down", "err", err)
 	}
 	n.logger.WarnContext(ctx, "the swarm is locked: unlock it with 'docker swarm unlock'", "hint", hint)
-	return run(ctx, append(n.lockedParts(), part{"node", func(ctx context.Context) error {
+	return parts.Run(ctx, append(n.lockedLoops(), parts.NewLoop("node", func(ctx context.Context) error {
 		if n.member.keys = n.awaitUnlock(ctx, l); n.member.keys == nil {
 			return nil
 		}
@@ -53,8 +54,8 @@ func (n *node) runLocked(ctx context.Context, why error) error {
 			return err
 		}
 		l.Booted()
-		return n.runUntilShutdown(ctx, n.parts())
-	}}))
+		return n.runUntilShutdown(ctx, n.loops())
+	})))
 }
 
 // awaitUnlock returns the open keystore, or nil if ctx ends first. Meanwhile the other managers see that this one runs.
@@ -148,7 +149,7 @@ func (n *node) runWithLockedDisk(ctx context.Context) (err error) {
 	if err := n.front.Listen(ctx); err != nil {
 		return fmt.Errorf("admin API: %w", err)
 	}
-	return run(ctx, n.lockedParts())
+	return parts.Run(ctx, n.lockedLoops())
 }
 
 // prepareRestart is called with the error that stopped the node. It returns [nodefile.ErrRestart] if the process

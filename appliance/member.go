@@ -2,6 +2,7 @@ package appliance
 
 import (
 	"context"
+	"crypto/x509"
 	"sync/atomic"
 
 	"skep/admin/engine/volumeapi"
@@ -81,4 +82,15 @@ func (mb *member) preparePiece(ctx context.Context, id, key, cloneID, cloneName 
 // nodes.
 func (mb *member) volumeUse() volumehost.UseQuery {
 	return volumehost.UseQuery{Swarm: mb.membership, InSwarm: mb.inSwarm}
+}
+
+// certificate returns the node's certificate, valid or expired; nil if it has none.
+func (mb *member) certificate() *x509.Certificate { return certificateOf(mb.keys.State()) }
+
+func certificateOf(s identity.State) *x509.Certificate {
+	cert, _, err := s.TLS()
+	if err != nil {
+		return nil
+	}
+	return cert.Leaf
 }

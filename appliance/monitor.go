@@ -2,6 +2,7 @@ package appliance
 
 import (
 	"context"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -12,11 +13,16 @@ import (
 
 	"skep/admin"
 	"skep/admin/api"
+	"skep/admin/engine/proxyapi"
+	"skep/admin/engine/skepapi"
+	"skep/admin/engine/swarmcheck"
 	"skep/admin/exporter"
 	"skep/admin/problems"
 	"skep/appliance/membership"
 	"skep/appliance/status"
 	"skep/exec/containers"
+	"skep/store"
+	"skep/store/holders"
 )
 
 // monitor has the parts of a node that are observed.
@@ -27,12 +33,13 @@ type monitor struct {
 	Logger            *slog.Logger
 
 	// LockedMetrics needs none of the following.
-	Membership *membership.Membership
-	Reporter   *status.Reporter
-	Containers *containers.Engine
-	Networks   func(context.Context) (exporter.Networks, error)
-	Proxy      func(context.Context) (api.HTTPTraffic, error)
-	Facts      func(context.Context, swarm.Info) problems.Facts
+	Membership  *membership.Membership
+	Reporter    *status.Reporter
+	Certificate func() *x509.Certificate
+	Containers  *containers.Engine
+	Networks    func(context.Context) (exporter.Networks, error)
+	Proxy       func(context.Context) (api.HTTPTraffic, error)
+	Facts       func(context.Context, swarm.Info) problems.Facts
 }
 
 // Metrics returns GET /metrics of a node that is not locked.
@@ -45,15 +52,15 @@ func (n monitor) LockedMetrics(state func() swarm.LocalNodeState, logger *slog.L
 	memory := new(problems.Memory)
 	return exporter.Route(func(context.Context) (exporter.Sample, error) {
 		s, err := n.sampleHost()
-		s.Facts = problems.Facts{Now: time.Now(), Info: swarm.Info{LocalNodeState: state()}, Machine: problems.Machine{Disks: n.Disks()}}
-		s.Facts.Memory = memory
+		s.Facts = problems.Facts{Now: time.Now(), Info: swarm.Info{LocalNodeState: state()}, Memory: memory}
+		s.Facts.Own = problems.OfDisks(s.Facts, s.Disks)
 		return s, err
 	}, n.Recorder, logger)
 }
 
 func (n monitor) sampleHost() (exporter.Sample, error) {
 	h, err := exporter.ReadHost()
-	return exporter.Sample{Version: n.Version, Hostname: n.Hostname, Host: h}, err
+	return exporter.Sample{Version: n.Version, Hostname: n.Hostname, Host: h, Disks: n.Disks()}, err
 }
 
 // sample reads all parts of the node. After an error it has the other parts.
@@ -65,12 +72,27 @@ func (n monitor) sample(ctx context.Context) (exporter.Sample, error) {
 	wg.Go(func() { s.Networks, networksErr = n.Networks(ctx) })
 	wg.Go(func() { s.Proxy, proxyErr = n.Proxy(ctx) })
 	s.Facts = n.Facts(ctx, n.Membership.Info(ctx))
+	s.Certificate = n.Certificate()
 	if m := n.Membership.Stats(); m != nil {
 		s.Membership = (*exporter.Membership)(m)
 		s.Facts.Stale = m.Raft != nil && !m.Raft.HasLeader
+		sampleState(&s, m.State)
 	}
 	wg.Wait()
 	return s, errors.Join(hostErr, containersErr, networksErr, proxyErr)
+}
+
+// sampleState adds what a manager's copy of the state says. state is nil on a worker.
+func sampleState(s *exporter.Sample, state *store.Snapshot) {
+	if state == nil {
+		return
+	}
+	s.Root = swarmcheck.RootOf(state)
+	s.StateBackups = skepapi.TargetStatuses(state, s.Facts.Now)
+	s.Sites = new(proxyapi.View(state, s.Facts.Now))
+	for a := range state.Addresses.All() {
+		s.Floating = append(s.Floating, holders.StatusOf(state, a))
+	}
 }
 
 func (n monitor) sampleContainers() ([]exporter.Container, error) {

@@ -19,6 +19,7 @@ import (
 	"skep/appliance/nodeapi"
 	"skep/appliance/nodefile"
 	"skep/appliance/nodefile/apply"
+	"skep/appliance/proxyhost"
 	"skep/exec/containers/procs"
 	"skep/net/attach"
 	"skep/net/balance"
@@ -63,7 +64,7 @@ type netStack struct {
 	// Plane joins the other parts. Containers connect to networks through it.
 	Plane  *dataplane.Plane
 	Keeper *keeper.Link
-	Proxy  *proxyHost
+	Proxy  *proxyhost.Host
 	Tunnel *wireguard.Tunnel
 	Gossip *gossip.Gossip
 	// Suspects tells the data plane which nodes are lost.
@@ -120,7 +121,7 @@ func (p *netStack) logLacks(ctx context.Context, lacks []kernel.Lack) (lines []s
 func (p *netStack) Open(ctx context.Context) (err error) {
 	logger := p.cfg.Logger.With("part", "network")
 	p.Keeper = p.cfg.Keeper
-	p.Proxy = newProxyHost(p.cfg.Dir, p.cfg.Logger.With("part", "proxy"))
+	p.Proxy = proxyhost.New(p.cfg.Dir, p.cfg.Logger.With("part", "proxy"))
 	p.Names = dns.New(dns.Config{RunDir: p.cfg.Dir.Join("run"), Changed: p.Keeper.NamesChanged, Logger: logger})
 	p.Own, err = attach.Open(ctx, attach.Config{
 		Dir:      p.cfg.Dir.Join("network"),
@@ -247,4 +248,12 @@ func (p *netStack) TakeOverNames(ctx context.Context) error {
 		p.cfg.Logger.WarnContext(ctx, "could not take over the containers' DNS sockets from the keeper process", "err", err)
 	}
 	return nil
+}
+
+// offline returns the bridge networks whose containers have only IPv4, if the machine has only IPv6.
+func (p *netStack) offline() []string {
+	if !onlyIPv6() {
+		return nil
+	}
+	return p.Own.WithoutIPv6()
 }

@@ -10,16 +10,18 @@ import (
 	"net/http"
 	"time"
 
-	"golang.org/x/sync/errgroup"
+	"github.com/moby/moby/api/types/events"
 
 	"skep/admin"
 	"skep/admin/config"
 	"skep/admin/engine"
 	"skep/admin/engine/eventlog"
 	"skep/admin/exporter"
+	"skep/appliance/features"
 	"skep/appliance/hostos"
 	"skep/appliance/keystore"
 	"skep/appliance/nodefile"
+	"skep/appliance/parts"
 	"skep/appliance/pool"
 	"skep/exec/room"
 	"skep/pki/identity"
@@ -50,7 +52,9 @@ type node struct {
 	workloads  *workloads  // containers, tasks, volumes and builds
 	diagnosis  *diagnosis  // finds the problems that "skep status" shows
 	configurer *configurer // applies changes of the node file
-	history    *history    // past resource usage and events
+	history    *features.History
+	// added is the work of the features.
+	added features.Work
 
 	api *engine.API
 	// peers serves the part of the API that managers may use.
@@ -82,7 +86,15 @@ func newNode(cfg *config.Config, logs io.Writer) *node {
 	n.admission = &admission{machine: m, member: n.member, front: n.front, logger: logger}
 	n.images = &imageParts{machine: m, member: n.member, journal: n.journal, logger: logger.With("part", "images")}
 	n.workloads = &workloads{machine: m, member: n.member, network: n.network, images: n.images, journal: n.journal, logger: logger}
-	n.history = newHistory(n.workloads)
+	n.history = features.NewHistory(logger.With("part", "history"))
+	if cfg.KeepsHistory() {
+		n.workloads.exited = n.history.Exited
+	}
+	m.room.OnDelete = n.history.Events().Deleted
+	n.workloads.publish = func(e events.Message) {
+		n.journal.Publish(e)
+		n.history.Observe(e)
+	}
 	n.images.inUse = n.workloads.usersOf
 	n.diagnosis = &diagnosis{
 		machine: m, member: n.member, front: n.front, admission: n.admission, audits: n.audits,
@@ -140,7 +152,7 @@ func (n *node) boot(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return n.runUntilShutdown(ctx, append(n.parts(), n.lockedParts()...))
+	return n.runUntilShutdown(ctx, append(n.loops(), n.lockedLoops()...))
 }
 
 // step opens one part of a node.
@@ -204,66 +216,42 @@ func (n *node) open(ctx context.Context, steps []step) error {
 	return nil
 }
 
-// part is a component of the node that runs until ctx is done. Its name prefixes its errors.
-type part struct {
-	name string
-	run  func(context.Context) error
+// lockedLoops returns the loops that always run, even while the node is locked.
+func (n *node) lockedLoops() []parts.Loop {
+	return []parts.Loop{parts.NewLoop("admin API", n.serve), parts.NewLoop("system", n.machine.runOSImageParts), parts.NewLoop("node file", n.machine.file.Run), parts.NewLoop("disks", n.diagnosis.watchDisks)}
 }
 
-// lockedParts returns the parts that always run, even while the node is locked.
-func (n *node) lockedParts() []part {
-	return []part{{"admin API", n.serve}, {"system", n.machine.runOSImageParts}, {"node file", n.machine.file.Run}, {"disks", n.diagnosis.watchDisks}}
-}
-
-// parts returns the parts that run only once the node is unlocked and fully open.
-func (n *node) parts() []part {
-	return []part{
-		{"networks", n.network.Own.Run},
-		{"names", n.network.Names.Run},      // DNS for containers
-		{"data plane", n.network.Plane.Run}, // the swarm's networks
+// loops returns those that run only once the node is unlocked and fully open.
+func (n *node) loops() []parts.Loop {
+	return append([]parts.Loop{
+		parts.NewLoop("networks", n.network.Own.Run),
+		parts.NewLoop("names", n.network.Names.Run),      // DNS for containers
+		parts.NewLoop("data plane", n.network.Plane.Run), // the swarm's networks
 		// Restores the nftables rules if another program deletes them.
-		{"packet filter", func(ctx context.Context) error { return n.network.Own.WatchFlushes(ctx, n.network.Plane.Flushed) }},
-		{"tunnel", n.network.Tunnel.Run}, // WireGuard
-		{"floating addresses", n.network.Floating.Run},
+		parts.NewLoop("packet filter", func(ctx context.Context) error { return n.network.Own.WatchFlushes(ctx, n.network.Plane.Flushed) }),
+		parts.NewLoop("tunnel", n.network.Tunnel.Run), // WireGuard
+		parts.NewLoop("floating addresses", n.network.Floating.Run),
 		// Finds the nodes whose tasks cannot be reached from here.
-		{"reach", func(ctx context.Context) error { return n.network.Plane.WatchReach(ctx, n.member.refreshDescription) }},
-		{"proxy", n.network.Proxy.Run},
-		{"suspects", n.network.Suspects.Run}, // tells the data plane which nodes are lost
-		{"keeper", n.network.Keeper.Run},     // the helper process that outlives this one
-		{"containers", n.workloads.containers.Run},
-		{"runtime program", n.workloads.installEarly},
-		{"builder", n.workloads.builder.Run},
-		{"logs of ended tasks", n.workloads.keptLogs.Run},
-		{"scratch space", n.workloads.volumeHost.Sweep}, // removes what an earlier process has left
-		{"standalone", n.workloads.standalone.Run},
-		{"swarm", func(ctx context.Context) error { return n.member.membership.Run(ctx, n.membershipParts()) }},
-		{"gossip", n.network.Gossip.Run},
-		{"preload", n.images.preload},    // loads the images that the node file names
-		{"room", n.machine.room.Run},     // frees disk space
-		{"growth", n.machine.growth.Run}, // predicts when the disks will be full
+		parts.NewLoop("reach", func(ctx context.Context) error { return n.network.Plane.WatchReach(ctx, n.member.refreshDescription) }),
+		parts.NewLoop("suspects", n.network.Suspects.Run), // tells the data plane which nodes are lost
+		parts.NewLoop("keeper", n.network.Keeper.Run),     // the helper process that outlives this one
+		parts.NewLoop("containers", n.workloads.containers.Run),
+		parts.NewLoop("runtime program", n.workloads.installEarly),
+		parts.NewLoop("builder", n.workloads.builder.Run),
+		parts.NewLoop("logs of ended tasks", n.workloads.keptLogs.Run),
+		parts.NewLoop("standalone", n.workloads.standalone.Run),
+		parts.NewLoop("swarm", func(ctx context.Context) error { return n.member.membership.Run(ctx, n.membershipParts()) }),
+		parts.NewLoop("gossip", n.network.Gossip.Run),
+		parts.NewLoop("preload", n.images.preload),    // loads the images that the node file names
+		parts.NewLoop("room", n.machine.room.Run),     // frees disk space
+		parts.NewLoop("growth", n.machine.growth.Run), // predicts when the disks will be full
 		// Compares this node's clock with the managers'.
-		{"clocks", func(ctx context.Context) error { return n.diagnosis.clocks.Run(ctx, n.member.membership) }},
-		{"reports", n.diagnosis.reporter.Run}, // sends the node's problems to the leader
-		{"users", n.admission.access.Run},
-		{"starts of problems", n.diagnosis.startsFile().Run}, // saves when each problem began
-		{"maintenance", n.workloads.endMaintenance},          // undoes the drain from before a reboot
-		{"usage history", n.history.usage.Run},
-		{"timeline", n.history.timeline.Run}, // records past events
-	}
-}
-
-// run runs parts until ctx ends or one of them fails.
-func run(ctx context.Context, parts []part) error {
-	g, ctx := errgroup.WithContext(ctx)
-	for _, p := range parts {
-		g.Go(func() error {
-			if err := p.run(ctx); err != nil && !errors.Is(err, context.Canceled) {
-				return fmt.Errorf("%s: %w", p.name, err)
-			}
-			return nil
-		})
-	}
-	return g.Wait()
+		parts.NewLoop("clocks", func(ctx context.Context) error { return n.diagnosis.clocks.Run(ctx, n.member.membership) }),
+		parts.NewLoop("reports", n.diagnosis.reporter.Run), // sends the node's problems to the leader
+		parts.NewLoop("users", n.admission.access.Run),
+		parts.NewLoop("starts of problems", n.diagnosis.startsFile().Run), // saves when each problem began
+		parts.NewLoop("maintenance", n.workloads.endMaintenance),          // undoes the drain from before a reboot
+	}, n.added.Loops...)
 }
 
 // openKeys opens the keystore, using the inherited unlock key if it is locked.

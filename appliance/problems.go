@@ -2,30 +2,26 @@ package appliance
 
 import (
 	"context"
-	"crypto/x509"
 	"errors"
 	"log/slog"
-	"maps"
 	"path/filepath"
 	"slices"
 	"time"
 
+	"skep/admin/engine/swarmcheck"
 	"skep/admin/problems"
 	"skep/appliance/boot/upgrade"
 	"skep/appliance/hostos"
+	"skep/appliance/manager/rebalancer"
 	"skep/appliance/membership/managerrole"
 	"skep/appliance/migrateapi"
 	"skep/appliance/nodeapi"
+	"skep/appliance/nodecheck"
 	"skep/appliance/nodefile"
 	"skep/appliance/notify"
 	"skep/appliance/openports"
 	"skep/appliance/status"
-	"skep/appliance/volumehost"
-	"skep/exec/containers"
-	"skep/exec/tasks"
-	"skep/exec/treesync"
-	"skep/exec/volumes"
-	"skep/pki/identity"
+	"skep/store"
 )
 
 // diagnosis finds the problems of the other parts, and reports them.
@@ -41,7 +37,9 @@ type diagnosis struct {
 	logger    *slog.Logger
 
 	// files has the problems that are found by reading the disks.
-	files   status.LastKnown[problems.Machine]
+	files status.LastKnown[[]problems.Problem]
+	// added find the problems of the features.
+	added   []func(problems.Facts) []problems.Problem
 	stopped status.LastKnown[[]problems.StoppedContainer]
 	bypass  openports.Bypass
 	clocks  status.ClockOffsets
@@ -50,78 +48,86 @@ type diagnosis struct {
 	reports  *status.Exchange
 }
 
-// facts returns the facts that `skep status` derives this node's problems from.
-func (d *diagnosis) facts() problems.Machine {
-	// A disk that hangs must not keep the node from reporting just that.
-	m := d.files.Get(d.readFiles)
-	m.Name = d.machine.host.Name()
-	m.Image = d.machine.system != nil
-	m.KernelDate = hostos.KernelDate()
-	m.Rehearsal = d.member.membership.Rehearsal()
-	m.Unreached = d.network.Plane.Unreached()
-	m.Alone = d.reporter.Isolated()
-	m.Disks = d.disks()
-	m.Accepted = d.reporter.Accepted()
-	m.Cgroups = status.NoCgroups()
-	m.BrokenCDI = d.machine.host.Devices().Broken
-	m.System = slices.Concat(d.machine.flaws.Problems(), hostos.Problems(), d.addresses().Problems(), d.network.Proxy.Problems(), d.images.copies.Problems(), m.System)
-	m.System = append(m.System, d.bypass.Problems(&openports.Survey{Name: d.machine.host.Name, Own: d.network.Own, Plane: d.network.Plane})...)
-	m.Clocks = d.clocks.Ahead()
-	m.Fallbacks = fallbacksOf(d.workloads.tasks)
-	m.OldImages = d.machine.room.Failure()
-	m.Gossip = d.network.Gossip.Failure()
-	m.Foreign = d.network.Gossip.Foreign()
-	m.DataPort = d.network.Plane.TakenPort()
-	m.Address = d.lackedAddress()
-	m.Routing = d.machine.links.routingFacts()
-	m.LostManagers = d.member.membership.UnreachedManagers()
-	m.OtherSwarms = d.member.membership.OtherSwarms()
-	m.RelayedManagers = d.network.Plane.RelayedManagers()
-	m.SlowWrite = d.member.membership.SlowDisk()
-	m.RecoveryAdvice = d.member.membership.Recovery().Advice()
-	m.Certificate = certificateOf(d.member.keys.State())
-	return m
+// examine adds what this node knows of itself, and the problems of its parts.
+func (d *diagnosis) examine(f *problems.Facts) {
+	m, reach, disks := d.member.membership, d.reachability(), d.disks()
+	f.Self = problems.Self{
+		Name: d.machine.host.Name(), Image: d.machine.system != nil, Rehearsal: m.Rehearsal(), Alone: d.reporter.Isolated(),
+		RecoveryAdvice: m.Recovery().Advice(), RouterAdvice: nodecheck.RouterAdvice(reach.Lacked),
+	}
+	f.Accepted = d.reporter.Accepted()
+	ports := &openports.Survey{Name: d.machine.host.Name, Own: d.network.Own, Plane: d.network.Plane}
+	f.Own = problems.Brief(
+		reach.Problems(*f),
+		problems.OfDisks(*f, disks),
+		nodecheck.OldImages(d.machine.room.Failure()),
+		nodecheck.SlowDisk(m.SlowDisk()),
+		nodecheck.ControlGroups(status.NoCgroups()),
+		nodecheck.BrokenCDI(d.machine.host.Devices().Broken),
+		nodecheck.DataPort(d.network.Plane.TakenPort()),
+		nodecheck.Clocks(d.clocks.Ahead()),
+		nodecheck.Certificate(*f, d.member.certificate()),
+		d.machine.flaws.Problems(), hostos.Problems(), d.addresses().Problems(), d.images.copies.Problems(), d.bypass.Problems(ports),
+	)
+	for _, find := range d.added {
+		f.Own = append(f.Own, find(*f)...)
+	}
+	lost := m.UnreachedManagers()
+	f.Own = slices.Concat(f.Own,
+		nodecheck.LostManagers(lost),
+		nodecheck.RelayedManagers(d.network.Plane.RelayedManagers(), lost),
+		nodecheck.OldSystem(hostos.KernelDate(), f.Now),
+		nodecheck.Fallbacks(d.workloads.tasks.Fallbacks()),
+		nodecheck.CollidingBridges(d.network.Own.BridgeSubnets(), d.machine.links.routing().Subnets),
+		nodecheck.OnlyIPv6(d.network.offline()),
+		nodecheck.Unreached(d.network.Plane.Unreached()),
+		// A disk that hangs must not keep the node from reporting just that.
+		d.files.Get(func() []problems.Problem { return d.readFiles(disks) }),
+	)
 }
 
-// readFiles returns the facts for which a disk is read, or a lock taken that is held during writes.
-func (d *diagnosis) readFiles() problems.Machine {
-	return problems.Machine{
-		Damaged:  d.machine.dir.Damaged(),
-		Earlier:  d.machine.dir.Glob(managerrole.EarlierPrefix + "*"),
-		System:   slices.Concat(migrateapi.Problems(d.machine.dir.Join("migrate")), d.admission.access.Problems(d.front.Admits), d.machine.nextBoot.Problems()),
-		Strays:   d.workloads.volumes.Strays(),
-		Diverged: divergedVolumes(d.workloads.volumes, d.workloads.volumeHost),
-		Losses:   volumeLosses(d.workloads.volumeHost),
-		Lost:     slices.Concat(d.machine.lost, d.workloads.containers.Warnings()),
-		Unsent:   d.workloads.containers.LogProblems(),
-		Killed:   d.workloads.containers.OutOfMemory(),
-		Failing:  failingOf(d.workloads.containers),
-		Pulls:    d.images.pulls.List(time.Now(), d.images.store.Complete),
-
-		MirrorShortages: shortagesOf(d.workloads.volumeHost.MirrorShortages(time.Now())),
-		Snapshots:       snapshotsOf(d.workloads.volumeHost.MirrorHealth()),
-		MissedWrites:    d.workloads.volumeHost.MissedWrites(time.Now()),
-		DockerMounts:    dockerMounts(d.workloads.containers),
-		AuditSize:       d.audits.size(),
-	}
+// readFiles returns the problems for which a disk is read, or a lock taken that is held during writes.
+func (d *diagnosis) readFiles(disks []problems.Disk) []problems.Problem {
+	containers := d.workloads.containers
+	brief := problems.Brief(
+		nodecheck.OutOfMemory(containers.OutOfMemory()),
+		nodecheck.Damaged(d.machine.dir.Damaged()),
+		nodecheck.Lost(slices.Concat(d.machine.lost, containers.Warnings())),
+		nodecheck.UnsentLogs(containers.LogProblems()),
+		nodecheck.EarlierState(d.machine.dir.Glob(managerrole.EarlierPrefix+"*")),
+		nodecheck.Strays(d.workloads.volumes.Strays()),
+		migrateapi.Problems(d.machine.dir.Join("migrate")),
+		d.admission.access.Problems(d.front.Admits),
+		d.machine.nextBoot.Problems(),
+		d.images.pulls.Problems(time.Now(), d.images.store.Complete),
+	)
+	return slices.Concat(brief,
+		nodecheck.LargeAudit(d.audits.size(), disks),
+		nodecheck.DockerMounts(containers.MisleadingMounts()),
+		nodecheck.Failing(containers.Failing()), // last, because a report is cut at its end
+	)
 }
 
-func failingOf(e *containers.Engine) (all []problems.Failing) {
-	for _, f := range e.Failing() {
-		all = append(all, problems.Failing{
-			Name: f.Name, IsService: f.Service != "", Spec: f.Spec, Elsewhere: f.Elsewhere,
-			Killed: f.Killed, Limit: f.Limit, Cause: f.Cause, GaveUp: f.GaveUp,
-			Since: f.Since, Last: f.At, Until: f.At.Add(f.Quiet),
-		})
+func (d *diagnosis) reachability() nodecheck.Reachability {
+	r := nodecheck.Reachability{Gossip: d.network.Gossip.Failure(), Foreign: d.network.Gossip.Foreign()}
+	if a, isLacked := d.member.membership.LackedAddress(); isLacked {
+		r.Lacked = &a
 	}
-	return all
+	if !upgrade.OnImage() { // there the node reads a copy
+		r.NodeFile = d.machine.dir.NodeFile()
+	}
+	return r
 }
 
-func dockerMounts(e *containers.Engine) (all []problems.DockerMount) {
-	for _, m := range e.MisleadingMounts() {
-		all = append(all, problems.DockerMount(m))
-	}
-	return all
+// swarmChecks returns the checks of the swarm that need more of this node than its copy of the state.
+func (d *diagnosis) swarmChecks() []swarmcheck.Check {
+	return []swarmcheck.Check{notify.Problems, func(f problems.Facts, s *store.Snapshot) []problems.Problem {
+		return slices.Concat(
+			nodecheck.OtherSwarms(f, d.member.membership.OtherSwarms()),
+			swarmcheck.CollidingOverlays(s, d.member.membership.Routed),
+			swarmcheck.Crowded(f, rebalancer.Crowded(s, f.Now)),
+		)
+	}}
 }
 
 // watchDisks watches the file systems with the node's data until ctx ends.
@@ -144,68 +150,6 @@ func (d *diagnosis) watchDisks(ctx context.Context) error {
 	return err
 }
 
-func fallbacksOf(x *tasks.Executor) (all []problems.Fallback) {
-	for _, f := range x.Fallbacks() {
-		all = append(all, problems.Fallback(f))
-	}
-	return all
-}
-
-// divergedVolumes returns the volumes that were set aside.
-func divergedVolumes(s *volumes.Store, host *volumehost.Host) (list []problems.Diverged) {
-	from := maps.Clone(s.Diverged())
-	// One without data has nothing that its volume could lack.
-	maps.DeleteFunc(from, func(name, _ string) bool { return host.HasNoData(s.Path(name)) })
-	for _, name := range slices.Sorted(maps.Keys(from)) {
-		list = append(list, problems.Diverged{Name: name, From: from[name], Path: s.Path(name), Replaced: s.Replaced(name)})
-	}
-	return list
-}
-
-func volumeLosses(h *volumehost.Host) (list []problems.Loss) {
-	for _, l := range h.Losses() {
-		list = append(list, problems.Loss(l))
-	}
-	return list
-}
-
-// lackedAddress returns nil if the machine has the address that the node advertises.
-func (d *diagnosis) lackedAddress() *problems.Address {
-	a, lacked := d.member.membership.LackedAddress()
-	if !lacked {
-		return nil
-	}
-	p := &problems.Address{Advertised: a.Advertised, Instead: a.Instead, Other: a.Other, Card: a.Card, Fixed: a.Fixed, InFile: a.InFile}
-	if !upgrade.OnImage() { // there the node reads a copy
-		p.File = d.machine.dir.NodeFile()
-	}
-	return p
-}
-
-// certificateOf returns the node's certificate, valid or expired; nil if it has none.
-func certificateOf(s identity.State) *x509.Certificate {
-	cert, _, err := s.TLS()
-	if err != nil {
-		return nil
-	}
-	return cert.Leaf
-}
-
-func shortagesOf(found []volumehost.MirrorShortage) (all []problems.MirrorShortage) {
-	for _, s := range found {
-		all = append(all, problems.MirrorShortage(s))
-	}
-	return all
-}
-
-func snapshotsOf(byVolume map[string]treesync.Health) (all []problems.Snapshots) {
-	for _, name := range slices.Sorted(maps.Keys(byVolume)) {
-		h := byVolume[name]
-		all = append(all, problems.Snapshots{Volume: name, Freeze: h.Freeze, MaxPause: h.MaxPause, Cause: h.Cause, Cure: h.Cure})
-	}
-	return all
-}
-
 // newReporter returns the part that sends this node's problems to the leader.
 func (d *diagnosis) newReporter() *status.Reporter {
 	directories := new(status.HostPaths)
@@ -218,10 +162,9 @@ func (d *diagnosis) newReporter() *status.Reporter {
 			return status.Session{Member: true, Connected: s.Connected, Count: s.Sessions}
 		},
 		Find: func(ctx context.Context) []problems.Problem {
-			return problems.Own(problems.Facts{
-				Now: time.Now(), Info: d.member.membership.Info(ctx), Network: new(d.network.Plane.Health(ctx)), Machine: d.facts(),
-				Memory: &d.reports.Memory,
-			})
+			f := problems.Facts{Now: time.Now(), Info: d.member.membership.Info(ctx), Network: new(d.network.Plane.Health(ctx)), Memory: &d.reports.Memory}
+			d.examine(&f)
+			return problems.Own(f)
 		},
 		Send: func(ctx context.Context, r *status.Report) (*status.Receipt, error) {
 			receipt, err := d.reports.Send(ctx, r)

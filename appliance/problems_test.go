@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"skep/admin/problems"
+	"skep/appliance/nodecheck"
 	"skep/pki"
 	"skep/pki/identity"
 )
@@ -35,7 +36,7 @@ func TestCertificateOf(t *testing.T) {
 				t.Fatal(err)
 			}
 			var found []string
-			for _, p := range problems.Find(problems.Facts{Now: time.Now(), Machine: problems.Machine{Certificate: certificateOf(s)}}) {
+			for _, p := range nodecheck.Certificate(problems.Facts{Now: time.Now()}, certificateOf(s)) {
 				if strings.Contains(p.What, "certificate") {
 					found = append(found, p.What)
 				}

@@ -25,14 +25,14 @@ import (
 // metrics. testdata/api/routes.txt lists the routes with their roles, and with the files that define them.
 func (n *node) routes(mon monitor) []admin.Route {
 	return slices.Concat(
-		n.api.Routes(), // Docker's, Skep's own about the swarm, and featureRoutes
+		n.api.Routes(), // Docker's, Skep's own about the swarm, and partRoutes
 		dashboard.Routes(),
 		[]admin.Route{admin.Health(mon.Healthy), mon.Metrics()},
 	)
 }
 
-// featureRoutes returns the routes whose handlers need parts of the node that admin may not import.
-func (n *node) featureRoutes() []api.Route {
+// partRoutes returns the routes whose handlers need parts of the node that admin may not import.
+func (n *node) partRoutes() []api.Route {
 	return slices.Concat(
 		n.machineRoutes(),
 		[]api.Route{n.audits.trimRoute(), n.machine.deletionsRoute()},
@@ -40,7 +40,6 @@ func (n *node) featureRoutes() []api.Route {
 		n.workloads.diskSurvey().Routes(),
 		n.workloads.migrateRoutes(),
 		n.forecasts().Routes(),
-		n.history.routes(),
 		nodeapi.RebalanceRoutes(n.member.membership, n.logger),
 		n.admission.revoked.Routes(n.member.membership, n.admission.access.Refresh),
 		n.admission.access.Routes(n.member.membership),

@@ -6,7 +6,6 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
-	"strings"
 	"testing"
 
 	"skep/admin/api"
@@ -41,11 +40,8 @@ func TestRoutes_ReadOnlyDescribedQueryParameters(t *testing.T) {
 
 func TestRoutes_ThatAreForwardedDescribeTheNode(t *testing.T) {
 	description := openapitest.Load(t)
-	for _, r := range nodeWithRoutes(t).featureRoutes() {
+	for _, r := range nodeWithRoutes(t).partRoutes() {
 		forwarded := r.Callers == api.AnyCaller || r.Callers == api.TrustedCallers
-		if strings.HasPrefix(r.Pattern, "GET /skep/history/") {
-			continue // their handlers read the parameter, and ask only that node
-		}
 		if described := slices.Contains(description.Query(r.Pattern), "node"); described != forwarded {
 			t.Errorf("%s: takes the parameter node: %t, but its description says %t", r.Pattern, forwarded, described)
 		}

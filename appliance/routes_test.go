@@ -81,7 +81,7 @@ func nodeWithRoutes(t *testing.T) *node {
 	n.machine.dir, n.machine.host, n.diagnosis.reports = new(datadir.Dir), new(status.Host), new(status.Exchange)
 	n.machine.nextBoot = &nextboot.Checker{Levels: new(nextboot.Levels)}
 	var err error
-	if n.api, err = n.newAPI(); err != nil {
+	if n.api, err = n.newAPI(n.listFeatures()); err != nil {
 		t.Fatal(err)
 	}
 	return n

@@ -7,7 +7,6 @@ import (
 	"strings"
 	"sync/atomic"
 
-	"skep/admin/problems"
 	"skep/appliance/membership/address"
 	"skep/net/link"
 )
@@ -44,14 +43,6 @@ func (l *machineLinks) routing() link.Routing {
 	r, err := link.ReadRouting(l.owns)
 	if err != nil {
 		l.logger.Warn("could not read the machine's routes", "err", err)
-	}
-	return r
-}
-
-func (l *machineLinks) routingFacts() problems.Routing {
-	r := problems.Routing{Routed: l.routing().Subnets, Bridges: l.network.Own.BridgeSubnets()}
-	if onlyIPv6() {
-		r.Offline = l.network.Own.WithoutIPv6()
 	}
 	return r
 }

@@ -3,9 +3,8 @@ package appliance
 import (
 	"context"
 	"net/netip"
-	"time"
+	"slices"
 
-	"skep/admin/engine/remote"
 	"skep/admin/problems"
 	"skep/appliance/agent"
 	"skep/appliance/hostos"
@@ -19,7 +18,6 @@ import (
 	"skep/appliance/wire/control"
 	"skep/exec/tasks"
 	"skep/net/gossip"
-	"skep/net/lease"
 	"skep/net/presence"
 	"skep/store"
 	"skep/store/object"
@@ -85,41 +83,31 @@ func (n *node) membershipParts() membership.Parts {
 		Committed: n.recorder.Committed,   // metric: the duration of a Raft commit
 		// These are used only while this node is the leader.
 		Manager: manager.Config{
-			// The leader queries other nodes for their volumes, their subnets and their HTTP proxies' counters, and
-			// indexes the lists of images that they send.
-			Volumes:        n.member.volumeClient(),
+			// The leader queries other nodes for their subnets, and indexes the lists of images that they send.
 			Subnets:        nodeapi.AddressClient(n.member.membership.Connect).Subnets,
-			Traffic:        trafficOf(remote.NewClient(n.member.membership, n.member.membership.Connect)),
 			ImageInventory: n.images.index.Set,
 			// Before the leader declares a node down, it asks over UDP whether the node's containers still run.
-			Ask: presence.Asker{Port: gossip.Port, Tunnel: tunnelOf(n.machine.dir)}.Ask,
-			// Nodes renew the leases of volumes with automatic failover here.
-			Listen: lease.OnPort(gossip.Port, tunnelOf(n.machine.dir)),
-			// Scheduled is a metric, the duration of a scheduler run. The other four are loops: they replace the
-			// containers of the pool (the API that presents all nodes as one Docker host), run stack deploys, keep each
-			// service's image on two nodes, and back up the swarm's state.
-			Scheduled:   n.recorder.Scheduled,
-			Rescheduler: n.pool.Reschedule,
-			Releases:    func(ctx context.Context, s store.Proposer) error { return n.api.CarryOutReleases(ctx, s) },
-			CopyImages:  n.images.copier(),
-			SaveState:   n.images.stateSaver().Run,
+			Ask:       presence.Asker{Port: gossip.Port, Tunnel: tunnelOf(n.machine.dir)}.Ask,
+			Scheduled: n.recorder.Scheduled, // metric: the duration of a scheduler run
+			Loops: append([]manager.Loop{
+				manager.OnStore("state backups", n.images.stateSaver().Run).ActingOutside(),
+				manager.OnStore("image copies", n.images.copier()), // keeps each service's image on two nodes
+				// Replaces the containers of the pool. They are no tasks, so nothing would confine their mounts.
+				manager.OnStore("rescheduler", n.pool.Reschedule).ActingOutside(),
+			}, n.added.LeaderLoops...),
 			// An automatic rollback passes the API's steps for a change of a service.
-			RollBack: func(ctx context.Context, tx *store.Tx, svc *object.Service, reason string, now time.Time) error {
-				return n.api.RollBackFailedUpdate(ctx, tx, svc, reason, now)
-			},
+			RollBack: n.api.RollBackFailedUpdate,
 		},
 		// These loops run on every manager.
-		WithReplica: []func(context.Context, store.Proposer) error{
+		WithReplica: append([]func(context.Context, store.Proposer) error{
 			// Publish Docker events, count failed tasks for the metrics, track the nodes' load for the pool, note when
 			// problems begin, and notice when the swarm's format level starts to support users.
 			n.journal.Watch, n.recorder.Watch, n.pool.Run, n.diagnosis.reports.Watch, n.admission.access.Watch,
-			// Send alerts (except in a swarm that was restored as a test), record the swarm's events in the history,
-			// and copy the older events that this manager is missing from other nodes.
-			n.member.unlessRehearsal(n.notifier().Run), n.history.followSwarm, n.history.inheritEvents,
+			n.member.unlessRehearsal(n.notifier().Run), // sends alerts
 			// A user can accept a problem in "skep status" until its text changes. This adapts acceptances from an
 			// older version to the present version's texts.
 			func(ctx context.Context, _ store.Proposer) error { return n.api.UpdateAcceptedWording(ctx) },
-		},
+		}, n.added.ManagerLoops...),
 	}
 }
 
@@ -128,11 +116,10 @@ func (n *node) membershipParts() membership.Parts {
 func (n *node) newKeyRotation() *keystore.Rotation {
 	return &keystore.Rotation{
 		Keys: n.member.keys,
-		Parts: []membership.Sealed{
+		Parts: append([]membership.Sealed{
 			{Name: "containers", Reseal: n.workloads.containers.Reseal},
 			{Name: "audit", Reseal: func(ctx context.Context) error { return n.audits.main.Reseal(ctx) }},
-			n.sealedHistory(),
-		},
+		}, n.added.Sealed...),
 		Changed: n.member.unlockKey.Update,
 		Logger:  n.logger.With("part", "keys"),
 	}
@@ -174,16 +161,14 @@ func (n *node) controlRoutes() []control.Route {
 		Logger:    n.logger.With("part", "images"),
 	})
 	lookup := imagehost.Lookup(n.images.index, n.member.membership.Leading)
-	return append(n.diagnosis.reports.Routes(), []control.Route{
+	return slices.Concat(n.diagnosis.reports.Routes(), n.added.ControlRoutes, []control.Route{
 		{For: nodes, Pattern: imagehost.SharePattern, Handler: relay},          // relays an image from another node
 		{For: nodes, Pattern: "POST /lookup", Handler: control.Handle(lookup)}, // which nodes have an image
 		n.images.releases.NeedsRoute(),                                         // whether the swarm still needs an image
-		n.member.volumeUse().Route(),                                           // which volumes services use
-		n.member.volumeUse().ElsewhereRoute(),                                  // which volumes are on other nodes
 		n.images.lastCopiesRoute(),                                             // which images would be lost with a node
 		status.RouteClock(),                                                    // this manager's time, to detect clock skew
 		usersRoute(n.member.membership),                                        // which users a node should admit
 		n.workloads.maintenance.Route(),                                        // a node's drain before a reboot, and its end
 		n.workloads.maintenance.HandOverRoute(),                                // which volumes a node must hand over before it shuts down
-	}...)
+	})
 }

@@ -9,6 +9,7 @@ import (
 	"skep/appliance/boot/initctl"
 	"skep/appliance/boot/upgrade"
 	"skep/appliance/hostos"
+	"skep/appliance/parts"
 )
 
 // This file has what a node does only on Skep's OS image, where it also manages the machine: OS updates, installation
@@ -40,12 +41,12 @@ func (m *machine) runOSImageParts(ctx context.Context) error {
 	}
 	// These jobs confirm an OS update once the node is healthy, install the OS without an operator, keep disk space
 	// free for "skep os debug", and drain the node before a requested reboot or power-off.
-	parts := []part{{"slots", s.ConfirmUpdate}, {"install", s.InstallUnattended}, {"reserve", hostos.KeepReserve}, {"power", s.AwaitEnd}}
+	loops := []parts.Loop{parts.NewLoop("slots", s.ConfirmUpdate), parts.NewLoop("install", s.InstallUnattended), parts.NewLoop("reserve", hostos.KeepReserve), parts.NewLoop("power", s.AwaitEnd)}
 	// The name may then come from DHCP, and the node must restart if it changes.
 	if m.cfg.Hostname == "" {
-		parts = append(parts, part{"name", func(ctx context.Context) error { return hostos.FollowName(ctx, m.host.Name()) }})
+		loops = append(loops, parts.NewLoop("name", func(ctx context.Context) error { return hostos.FollowName(ctx, m.host.Name()) }))
 	}
-	return run(ctx, parts)
+	return parts.Run(ctx, loops)
 }
 
 // runUntilShutdown runs the parts of an unlocked node.
@@ -53,9 +54,9 @@ func (m *machine) runOSImageParts(ctx context.Context) error {
 // On the OS image it also handles a shutdown of the machine. It first tells the swarm, so that other nodes take over
 // the tasks at once, and then stops the containers. The parts must keep running while the swarm is told, so they get
 // a context that is cancelled only after that.
-func (n *node) runUntilShutdown(ctx context.Context, parts []part) error {
+func (n *node) runUntilShutdown(ctx context.Context, loops []parts.Loop) error {
 	if !upgrade.OnImage() {
-		return run(ctx, parts)
+		return parts.Run(ctx, loops)
 	}
 	inner, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
@@ -66,7 +67,7 @@ func (n *node) runUntilShutdown(ctx context.Context, parts []part) error {
 		cancel()
 	})
 	defer stop()
-	err := run(inner, parts)
+	err := parts.Run(inner, loops)
 	if !n.machine.shutdown.Signalled() {
 		return err // the machine stays up and the node is restarted, so the containers keep running
 	}

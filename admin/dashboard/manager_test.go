@@ -30,7 +30,7 @@ import (
 	"skep/admin/engine/imageapi"
 	"skep/admin/engine/networkapi"
 	"skep/admin/engine/swarmapi"
-	"skep/admin/mounts"
+	"skep/appliance/features"
 	"skep/exec/logline"
 	"skep/store"
 	"skep/store/ident"
@@ -60,11 +60,11 @@ func newManager(tb testing.TB) *manager {
 	logger := slog.New(slog.DiscardHandler)
 	audit := must(admin.OpenAudit(m.auditDir, unsealed{}))
 	var handler http.Handler
+	releases := &features.Releases{Self: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { handler.ServeHTTP(w, r) }), Audit: audit.Append}
 	api := must(engine.New(engine.Config{
-		Self:  http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { handler.ServeHTTP(w, r) }),
 		Swarm: m, Containers: struct{ hostapi.Containers }{}, Volumes: struct{ hostapi.Volumes }{}, Images: noRegistry{}, Networks: machine{},
-		TaskLogs: machine{}, Host: machine{}, Events: eventlog.NewJournal(), Connect: connect, ReadCompose: mounts.ReadObjects, Logger: logger,
-		MachineRoutes: m.forecastRoutes(), Audit: audit.Append,
+		TaskLogs: machine{}, Host: machine{}, Events: eventlog.NewJournal(), Connect: connect, Logger: logger,
+		MachineRoutes: m.forecastRoutes(), Features: []engine.Feature{releases, features.Volumes{}},
 	}))
 	handler = api.Versioned(must(admin.NewMux(admin.MuxConfig{Routes: append(api.Routes(), dashboard.Routes()...), Audit: audit, Logger: logger})))
 	m.Server = httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -84,7 +84,7 @@ func newManager(tb testing.TB) *manager {
 	m.Config.ErrorLog = slog.NewLogLogger(slog.DiscardHandler, slog.LevelDebug)
 	m.StartTLS()
 	var leader sync.WaitGroup
-	leader.Go(func() { _ = api.CarryOutReleases(tb.Context(), m.state) }) // until the test ends
+	leader.Go(func() { _ = releases.CarryOut(tb.Context(), m.state) }) // until the test ends
 	tb.Cleanup(func() { leader.Wait(); m.CloseClientConnections(); m.Close(); audit.Close() })
 	return m
 }

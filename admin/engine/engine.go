@@ -6,7 +6,6 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
-	"net/netip"
 	"slices"
 	"time"
 
@@ -21,10 +20,10 @@ import (
 	"skep/admin/engine/httpapi"
 	"skep/admin/engine/imageapi"
 	"skep/admin/engine/networkapi"
-	"skep/admin/engine/proxyapi"
 	"skep/admin/engine/remote"
 	"skep/admin/engine/skepapi"
 	"skep/admin/engine/swarmapi"
+	"skep/admin/engine/swarmcheck"
 	"skep/admin/engine/swarmstate"
 	"skep/admin/engine/volumeapi"
 	"skep/admin/problems"
@@ -78,12 +77,14 @@ type Config struct {
 	HoldStop func() (release func())
 	// NeverOlder is set if this node has begun with its present format level.
 	NeverOlder bool
-	// Machine returns the problems of this machine. It may be nil.
-	Machine func() problems.Machine
-	// Crowded supplies the field of [problems.Facts]. It may be nil.
-	Crowded func(*store.Snapshot, time.Time) map[string]string
-	// Routed returns the subnets that a node has routes to. It may be nil.
-	Routed func(node string) []netip.Prefix
+	// Examine adds what the node knows of itself to the facts of "skep status". It may be nil.
+	Examine func(*problems.Facts)
+	// Disks returns the file systems with the node's data. It may be nil.
+	Disks func() []problems.Disk
+	// Checks find problems in the swarm's state with what only the node's other parts know.
+	Checks []swarmcheck.Check
+	// Features add their routes, steps and problems, in this order.
+	Features []Feature
 	// VolumesElsewhere returns those of the volumes whose data only other nodes have. It may be nil.
 	VolumesElsewhere func(ctx context.Context, volumes []string) ([]string, error)
 	// NamedVolumes returns those of the volumes that a service names. It may be nil.
@@ -96,12 +97,6 @@ type Config struct {
 	Readdress func(ctx context.Context, advertise string, managers []string) error
 	// ChooseHome finds the node for a volume that a deploy fills. It may be nil.
 	ChooseHome volumeapi.ChooseHome
-	// ReadCompose returns the objects of a Compose file. It may be nil.
-	ReadCompose func(ctx context.Context, name string, req api.StackRequest) (api.StackObjects, error)
-	// Self serves the whole API, with roles and audit. Deploys send requests to it. Without it there are no releases.
-	Self http.Handler
-	// Audit appends to the audit log of Self. It may be nil if Self is.
-	Audit func(admin.Record) error
 	// Ports lists the ports at which this machine answers the internet. It may be nil.
 	Ports func(context.Context) (api.Ports, error)
 	// FacesInternet reports whether the internet may reach this machine. It may be nil.
@@ -110,8 +105,6 @@ type Config struct {
 	Usages func() api.Usages
 	// OS is nil unless the machine runs the OS image.
 	OS skepapi.OS
-	// Proxy is the node's HTTP proxy. Without it there are no routes below /skep/http.
-	Proxy proxyapi.Proxy
 	// MachineRoutes are the routes about one node that other packages serve.
 	MachineRoutes []api.Route
 	// DockerPaths are what this node mounts in place of Docker's.
@@ -141,6 +134,11 @@ type API struct {
 	Router *httpapi.Router
 	State  *swarmstate.State
 	Nodes  *remote.Client
+	// Services takes changes of services through the pipeline.
+	Services *swarmapi.API
+	// SwarmVolumes and Folders also answer for Docker's routes of volumes, so they exist without their feature.
+	SwarmVolumes *volumeapi.API
+	Folders      *volumeapi.FolderAPI
 
 	parts parts
 }
@@ -152,8 +150,6 @@ func New(c Config) (*API, error) {
 		return nil, errors.New("engine: swarm, host, events and logger are required")
 	case c.Containers == nil, c.Images == nil, c.Volumes == nil, c.Networks == nil, c.TaskLogs == nil:
 		return nil, errors.New("engine: the node's runtime is required")
-	case c.Self != nil && c.Audit == nil:
-		return nil, errors.New("engine: releases need the audit log")
 	}
 	a := &API{
 		Config: c,
@@ -164,13 +160,16 @@ func New(c Config) (*API, error) {
 	locator := &remote.Locator{Swarm: c.Swarm, Containers: c.Containers, Nodes: a.Nodes}
 	a.parts.gate = &remote.Gate{Router: a.Router, Locator: locator, LocalExecOnly: c.LocalExecOnly}
 	a.parts.guard = &hostaccess.Guard{Router: a.Router, Swarm: c.Swarm, State: a.State, Nodes: a.Nodes, Networks: c.Networks, Volumes: c.Volumes}
-	a.parts.swarmVolumes = &volumeapi.API{
+	a.SwarmVolumes = &volumeapi.API{
 		Editor: &volumeapi.Editor{State: a.State, Nodes: a.Nodes, Local: c.Volumes, Backups: c.VolumeBackups},
 		Router: a.Router, Pieces: c.VolumePieces, Discard: c.DiscardPiece, Prepare: c.PreparePiece, ChooseHome: c.ChooseHome,
 	}
 	a.addSkep(&c)
 	a.addHost(&c)
 	a.addSwarm(&c)
+	for _, f := range c.Features {
+		a.add(f.Extend(a))
+	}
 	return a, nil
 }
 
@@ -183,19 +182,16 @@ func (a *API) Routes() []admin.Route {
 		p.host.Routes(),
 		p.containers.Routes(),
 		p.volumes.Routes(),
-		p.swarmVolumes.Routes(),
-		p.folders.Routes(),
 		p.images.Routes(),
 		p.buildkit.Routes(),
 		p.networks.Routes(),
-		p.cluster.Routes(),
-		swarmadmin.Routes(a.Router, p.cluster.Cluster),
-		p.plans.Routes(),
-		p.stacks.Routes(),
+		a.Services.Routes(),
+		swarmadmin.Routes(a.Router, a.Services.Cluster),
 		p.runs.Routes(),
 		p.own.Routes(),
 		p.machines.Routes(),
 		p.monitor.Routes(),
+		p.addedRoutes,
 	)
 }
 
@@ -210,11 +206,11 @@ func (a *API) PeerRoutes() []admin.Route {
 		p.runs.PeerRoutes(p.gate),
 		p.networks.PeerRoutes(),
 		p.monitor.PeerRoutes(),
-		p.cluster.PeerRoutes(),
+		a.Services.PeerRoutes(),
 		p.own.PeerRoutes(),
-		p.folders.PeerRoutes(),
-		[]admin.Route{p.guard.PeerRoute(), p.swarmVolumes.PeerRoute()},
+		[]admin.Route{p.guard.PeerRoute()},
 		p.machines.PeerRoutes(),
+		p.addedPeerRoutes,
 	)
 }
 
@@ -224,14 +220,9 @@ func (a *API) PoolRoutes() []admin.Route { return a.parts.gate.PoolRoutes(a.Rout
 // Versioned handles the API version of requests to next; see [httpapi.Router.Versioned].
 func (a *API) Versioned(next http.Handler) http.Handler { return a.Router.Versioned(next) }
 
-// CarryOutReleases is a loop of the leader; see [stackapi.API.CarryOut].
-func (a *API) CarryOutReleases(ctx context.Context, s store.Proposer) error {
-	return a.parts.stacks.CarryOut(ctx, s)
-}
-
 // RollBackFailedUpdate is for the leader's orchestrator; see [swarmapi.API.RollBackFailedUpdate].
 func (a *API) RollBackFailedUpdate(ctx context.Context, tx *store.Tx, svc *object.Service, reason string, now time.Time) error {
-	return a.parts.cluster.RollBackFailedUpdate(ctx, tx, svc, reason, now)
+	return a.Services.RollBackFailedUpdate(ctx, tx, svc, reason, now)
 }
 
 // UpdateAcceptedWording is a loop of each manager; see [skepapi.MonitorAPI.UpdateAcceptedWording].

@@ -35,6 +35,7 @@ import (
 	"skep/admin/engine/hostapi"
 	"skep/admin/engine/httpapi"
 	"skep/admin/engine/imageapi"
+	"skep/appliance/features"
 	"skep/exec/logline"
 	"skep/pki"
 	"skep/pki/seal"
@@ -381,9 +382,10 @@ func offline(tb testing.TB) *manager {
 	}
 	api, err := engine.New(engine.Config{
 		Swarm: m.membership, Containers: someContainers{}, Images: m.images, Volumes: noVolumes{}, Networks: localNetworks{}, LocalNetworks: localNetworks{},
-		Builder: echoBuilder{}, TaskLogs: m.logs, Host: hostFacts{}, Events: m.events, Version: "0.1", Proxy: busyProxy{},
-		OwnKey: func() seal.Secret { return m.diskKey },
-		Logger: slog.New(slog.NewTextHandler(tb.Output(), nil)),
+		Builder: echoBuilder{}, TaskLogs: m.logs, Host: hostFacts{}, Events: m.events, Version: "0.1",
+		Features: []engine.Feature{&features.Proxy{Host: busyProxy{}}, &features.Releases{}, features.Volumes{}},
+		OwnKey:   func() seal.Secret { return m.diskKey },
+		Logger:   slog.New(slog.NewTextHandler(tb.Output(), nil)),
 	})
 	if err != nil {
 		tb.Fatal(err)

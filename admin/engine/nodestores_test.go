@@ -33,6 +33,7 @@ import (
 	"skep/admin/engine/hostapi"
 	"skep/admin/engine/imageapi"
 	"skep/admin/engine/swarmapi"
+	"skep/appliance/features"
 	"skep/exec/logline"
 	"skep/store"
 	"skep/store/errkind"
@@ -266,16 +267,17 @@ func (openSealer) Current([]byte) bool                          { return true }
 // node is an API over the runtime in memory, behind its guard and a unix socket.
 type node struct {
 	*runtime
-	volumes *volumeStore
-	socket  string
-	http    *http.Transport
-	role    admin.Role
-	mayExec bool
-	handler http.Handler
-	routes  []admin.Route
-	api     *engine.API
-	audit   *admin.Audit
-	records string // the audit's directory
+	volumes  *volumeStore
+	socket   string
+	http     *http.Transport
+	role     admin.Role
+	mayExec  bool
+	handler  http.Handler
+	routes   []admin.Route
+	api      *engine.API
+	audit    *admin.Audit
+	releases *features.Releases
+	records  string // the audit's directory
 }
 
 func newNode(tb testing.TB) *node {
@@ -299,8 +301,11 @@ func newNodeWith(tb testing.TB, change func(*engine.Config)) *node {
 		Version: "test", Logger: slog.New(slog.NewTextHandler(tb.Output(), nil)),
 	}
 	var versioned http.Handler
-	cfg.Self = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { versioned.ServeHTTP(w, r) })
-	cfg.Audit = func(r admin.Record) error { return n.audit.Append(r) }
+	n.releases = &features.Releases{
+		Self:  http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { versioned.ServeHTTP(w, r) }),
+		Audit: func(r admin.Record) error { return n.audit.Append(r) },
+	}
+	cfg.Features = []engine.Feature{&features.Proxy{Host: busyProxy{}}, n.releases, features.Volumes{}}
 	change(&cfg)
 	api, err := engine.New(cfg)
 	if err != nil {

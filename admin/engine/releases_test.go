@@ -31,7 +31,7 @@ func newReleaseSwarm(t *testing.T, options ...func(*engine.Config)) releaseSwarm
 	w := releaseSwarm{newVolumeSwarm(t, options...)}
 	ctx, stop := context.WithCancel(t.Context())
 	ended := make(chan error)
-	go func() { ended <- w.api.CarryOutReleases(ctx, w.m.store) }()
+	go func() { ended <- w.releases.CarryOut(ctx, w.m.store) }()
 	t.Cleanup(func() {
 		if stop(); !errors.Is(<-ended, context.Canceled) {
 			t.Error("the loop has failed")

@@ -7,12 +7,13 @@ import (
 	"testing"
 
 	"skep/admin/api"
+	"skep/appliance/features"
 	"skep/store"
 	"skep/store/object"
 )
 
 // busyProxy has answered requests of the service web.
-type busyProxy struct{}
+type busyProxy struct{ features.ProxyHost }
 
 func (busyProxy) Traffic(context.Context) (api.HTTPTraffic, error) {
 	return api.HTTPTraffic{Running: true, Recent: map[string]api.HTTPCounts{"web": {1: 7, 4: 2}}}, nil

@@ -19,7 +19,6 @@ import (
 	"skep/admin"
 	"skep/admin/api"
 	"skep/admin/engine"
-	"skep/admin/mounts"
 	"skep/exec/dockerpath"
 	"skep/store"
 	"skep/store/labelspec"
@@ -42,7 +41,7 @@ func newVolumeSwarm(t *testing.T, more ...func(*engine.Config)) *volumeSwarm {
 	t.Helper()
 	w := &volumeSwarm{t: t, m: initialised(t).membership}
 	w.node = newNodeWith(t, func(c *engine.Config) {
-		c.Swarm, c.ReadCompose = w.m, mounts.ReadObjects
+		c.Swarm = w.m
 		c.Images = &catalogue{}
 		c.DockerPaths = dockerpath.Node{Root: t.TempDir(), Volumes: t.TempDir(), HasVolume: func(string) bool { return false }}
 		c.VolumeBackups = func(_ context.Context, _ string, target []byte, volume string, _ bool) ([]object.Backup, error) {

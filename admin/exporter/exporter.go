@@ -14,6 +14,7 @@ package exporter
 
 import (
 	"context"
+	"crypto/x509"
 	"log/slog"
 	"net/http"
 
@@ -25,17 +26,26 @@ import (
 	"skep/admin"
 	"skep/admin/api"
 	"skep/admin/problems"
+	"skep/pki/backup"
+	"skep/store/holders"
 )
 
 // Sample is the state of a node at a scrape. Parts that are nil have no metrics.
 type Sample struct {
 	Version, Hostname string
 	// Facts are those of skep status.
-	Facts      problems.Facts
-	Host       *Host
-	Containers []Container
-	Networks   Networks
-	Proxy      api.HTTPTraffic
+	Facts problems.Facts
+	Disks []problems.Disk
+	// Certificate is the node's, and Root the swarm's.
+	Certificate, Root *x509.Certificate
+	Host              *Host
+	Containers        []Container
+	Networks          Networks
+	Proxy             api.HTTPTraffic
+	// StateBackups, Floating and Sites are needed only on the leader.
+	StateBackups []backup.TargetStatus
+	Floating     []holders.Status
+	Sites        *api.HTTPStatus
 	// Membership is nil if the node is in no swarm.
 	Membership *Membership
 }

@@ -19,6 +19,7 @@ import (
 	"skep/admin/problems"
 	"skep/pki/backup"
 	"skep/store"
+	"skep/store/holders"
 	"skep/store/object"
 	"skep/store/replica"
 	"skep/store/storetest"
@@ -41,14 +42,14 @@ func leader() Sample {
 			Routes:  []api.RouteTraffic{{Service: "web"}},
 			Running: true, Total: map[string]api.HTTPCounts{"web": {4: 3}}, Refused: map[string]uint64{"full": 1},
 		},
+		Disks: []problems.Disk{{Path: "/data", Main: true, Size: 1}, {Path: "/data/volumes", Size: 1}}, Certificate: &x509.Certificate{},
+		Floating:     []holders.Status{{Address: "10.0.0.50", Holder: "m2", Epoch: 1}},
+		Sites:        &api.HTTPStatus{Certificates: []api.HTTPCertificate{{Host: "a.test"}}},
+		StateBackups: []backup.TargetStatus{{Target: "offsite", Last: &backup.Stored{}}},
 		Facts: problems.Facts{
 			Now: time.Unix(100, 0), Memory: new(problems.Memory),
 			Nodes: []swarm.Node{{ID: "m2", ManagerStatus: &swarm.ManagerStatus{}}}, Services: []swarm.Service{job}, Network: &object.NetworkHealth{},
-			Machine:      problems.Machine{Disks: []problems.Disk{{Path: "/data", Main: true, Size: 1}, {Path: "/data/volumes", Size: 1}}, Certificate: &x509.Certificate{}},
-			Schedules:    map[string]object.CronStatus{job.ID: {}},
-			Floating:     []problems.Floating{{Address: "10.0.0.50", Holder: "m2", Epoch: 1}},
-			HTTP:         &api.HTTPStatus{Certificates: []api.HTTPCertificate{{Host: "a.test"}}},
-			StateBackups: []backup.TargetStatus{{Target: "offsite", Last: &backup.Stored{}}},
+			Progress: map[string]problems.Progress{job.ID: {Schedule: &object.CronStatus{}}},
 			Volumes: []api.Volume{{
 				Name: "pg", Copies: []api.VolumeCopy{{Node: "w", Standby: true, Taken: time.Unix(1, 0)}},
 				Failover: &api.FailoverStatus{}, LastFailover: &api.Failover{},

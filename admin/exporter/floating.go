@@ -1,8 +1,8 @@
 package exporter
 
-import "skep/admin/problems"
+import "skep/store/holders"
 
-func (f *families) floating(addresses []problems.Floating) {
+func (f *families) floating(addresses []holders.Status) {
 	for _, a := range addresses {
 		l := labels("address", a.Address)
 		f.gauge("skep_swarm_address_held", "Whether a floating IP is held by a node that is not down.", is(a.Holder != ""), l)

@@ -61,13 +61,11 @@ func (f *families) node(s Sample) {
 	byState(f, "skep_node_state", "1 for the node's current `state`: inactive, pending, active, error or locked.", map[swarm.LocalNodeState]int{info.LocalNodeState: 1},
 		swarm.LocalNodeStateInactive, swarm.LocalNodeStatePending, swarm.LocalNodeStateActive, swarm.LocalNodeStateError, swarm.LocalNodeStateLocked)
 	f.problems(s.Facts)
-	for _, d := range s.Facts.Machine.Disks {
+	for _, d := range s.Disks {
 		f.disk(d)
 	}
-	f.certificate("node", s.Facts.Machine.Certificate)
-	if ca := s.Facts.CA; ca != nil {
-		f.certificate("root", ca.Root)
-	}
+	f.certificate("node", s.Certificate)
+	f.certificate("root", s.Root)
 }
 
 // problems counts all problems, and on a manager those of each node.

@@ -38,10 +38,10 @@ func (f *families) membership(s Sample, rec *Recorder) {
 		return
 	}
 	f.gauge("skep_swarm_sessions", "The number of nodes that have a session with the leader.", float64(m.OpenSessions), nil)
-	f.stateBackups(s.Facts.StateBackups)
-	f.siteCertificates(s.Facts.HTTP)
+	f.stateBackups(s.StateBackups)
+	f.siteCertificates(s.Sites)
 	f.nodes(s.Facts.Nodes, m.Raft.Lag)
-	f.floating(s.Facts.Floating)
+	f.floating(s.Floating)
 	f.tasks(m.State, s.Facts.Now)
 	for i := range s.Facts.Volumes {
 		f.volume(&s.Facts.Volumes[i], s.Facts.Now)
@@ -49,7 +49,7 @@ func (f *families) membership(s Sample, rec *Recorder) {
 	unknown := overview.UnconfirmedTasks(m.State)
 	for i := range s.Facts.Services {
 		f.service(&s.Facts.Services[i], unknown[s.Facts.Services[i].ID], rec)
-		f.schedule(&s.Facts.Services[i], s.Facts.Schedules)
+		f.schedule(&s.Facts.Services[i], s.Facts.Progress[s.Facts.Services[i].ID].Schedule)
 	}
 }
 
@@ -116,8 +116,8 @@ func (f *families) service(s *swarm.Service, unknown uint64, rec *Recorder) {
 		is(update == swarm.UpdateStatePaused || update == swarm.UpdateStateRollbackPaused), l)
 }
 
-func (f *families) schedule(s *swarm.Service, all map[string]object.CronStatus) {
-	if c, ok := all[s.ID]; ok {
+func (f *families) schedule(s *swarm.Service, c *object.CronStatus) {
+	if c != nil {
 		f.gauge("skep_service_last_success_timestamp_seconds", "When a scheduled job last succeeded, or 0 if it never has.",
 			time.Duration(c.Succeeded).Seconds(), labels("service", s.Spec.Name, "stack", s.Spec.Labels[stackLabel]))
 	}

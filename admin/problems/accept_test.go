@@ -1,21 +1,22 @@
 package problems_test
 
 import (
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"skep/admin/problems"
-	"skep/store/object"
+	"skep/admin/problems/problemstest"
 )
 
 func TestAccept_LastsForATimeOrUntilTheProblemChanges(t *testing.T) {
 	fails := func(why string, since time.Time) func(*problems.Facts) {
 		return func(f *problems.Facts) {
-			f.Notifiers = []*object.Notifier{{Name: "chat", Error: why, Failing: since.UnixNano()}}
+			f.Checks = problemstest.Finding([]problems.Problem{problems.New(problems.NotifierFails, "chat", problems.Day(since), why).WithSince(since)}).Checks
 		}
 	}
-	began := now().Add(-time.Hour)
+	began := problemstest.Now().Add(-time.Hour)
 	const first = "1 attempt at 10.0.0.9:4711 is refused after 900 MB"
 	for name, tt := range map[string]struct {
 		accept time.Duration
@@ -26,11 +27,11 @@ func TestAccept_LastsForATimeOrUntilTheProblemChanges(t *testing.T) {
 		"it stays":              {later: 100 * day, then: fails(first, began)},
 		"its numbers change":    {then: fails("12 attempts at 10.0.0.9:4712 are refused after 1.2 GB", began)},
 		"its reason changes":    {then: fails("wrong password", began), open: true},
-		"it ends and returns":   {later: day, then: fails(first, now().Add(time.Hour)), open: true},
-		"anything within --for": {accept: day, later: 2 * time.Hour, then: fails("wrong password", now().Add(time.Hour))},
+		"it ends and returns":   {later: day, then: fails(first, problemstest.Now().Add(time.Hour)), open: true},
+		"anything within --for": {accept: day, later: 2 * time.Hour, then: fails("wrong password", problemstest.Now().Add(time.Hour))},
 		"the time is up":        {accept: day, later: day, then: fails(first, began), open: true},
 	} {
-		f := well()
+		f := problemstest.Well()
 		fails(first, began)(&f)
 		var err error
 		f.Accepted, _, err = problems.Accept(nil, problems.All(f), problems.AcceptRequest{Problem: problems.Find(f)[0].ID, For: tt.accept}, "ann", f.Now)
@@ -38,7 +39,6 @@ func TestAccept_LastsForATimeOrUntilTheProblemChanges(t *testing.T) {
 			t.Fatal(err)
 		}
 		f.Now = f.Now.Add(tt.later)
-		f.Machine.Certificate = nil
 		tt.then(&f)
 		open, accepted := problems.Find(f), problems.Acceptances(f, problems.All(f))
 		if (len(open) == 1) != tt.open || len(open)+len(accepted) != 1 {
@@ -48,15 +48,15 @@ func TestAccept_LastsForATimeOrUntilTheProblemChanges(t *testing.T) {
 }
 
 func TestAccept_CoversANodesProblemOnEveryManagerUntilItIsCritical(t *testing.T) {
-	here := well()
+	here := problemstest.Well()
 	here.Info.NodeID = "id1"
-	here.Machine.Name = "m1"
-	here.Machine.Disks[0].Free = gb
+	here.Self.Name = "m1"
+	mainDisk(gb, 1000)(&here)
 	stored, _, err := problems.Accept(nil, problems.All(here), problems.AcceptRequest{Problem: "disk-nearly-full"}, "ann", here.Now)
 	if err != nil {
 		t.Fatal(err)
 	}
-	there := well()
+	there := problemstest.Well()
 	there.Info.NodeID = "id2"
 	there.Reports.Nodes = []problems.Report{{NodeID: "id1", Problems: problems.Shorten(problems.Own(here)), Outdated: true, Age: time.Minute}}
 	there.Accepted = stored
@@ -69,16 +69,15 @@ func TestAccept_CoversANodesProblemOnEveryManagerUntilItIsCritical(t *testing.T)
 	if left, _, err := problems.Unaccept(stored, problems.Acceptances(there, problems.All(there)), "disk-nearly-full"); err != nil || len(left) != 0 {
 		t.Errorf("undone: %+v, %v", left, err)
 	}
-	here.Machine.Disks[0].Free = 0
+	mainDisk(0, 1000)(&here)
 	if open := problems.Find(here); len(open) != 1 {
 		t.Errorf("the full disk is not open: %+v", open)
 	}
 }
 
 func TestAccept_RefusesWhatIsCriticalOrUnclear(t *testing.T) {
-	f := well()
-	f.Machine.Cgroups = "none"
-	f.Machine.Strays = []string{"/a", "/b"}
+	f := problemstest.Well()
+	f.Own = slices.Concat(own(problems.NoControlGroups, "", "none"), own(problems.StrayFiles, "/a"), own(problems.StrayFiles, "/b"))
 	for want, req := range map[string]problems.AcceptRequest{
 		"is critical":           {Problem: "no-cgroups"},
 		"specify one by its ID": {Problem: "stray-files"},
@@ -102,7 +101,7 @@ func TestAccept_OutlastsARewordingButNotAnotherReason(t *testing.T) {
 		return p
 	}
 	reporting := func(p problems.Problem) problems.Facts {
-		f := well()
+		f := problemstest.Well()
 		f.Info.NodeID = "id2"
 		f.Reports.Nodes = []problems.Report{{NodeID: "id1", Problems: problems.Shorten([]problems.Problem{p})}}
 		return f
@@ -119,7 +118,7 @@ func TestAccept_OutlastsARewordingButNotAnotherReason(t *testing.T) {
 		{accepted: uncoded(taken), present: wrongKey, open: 1},
 		{accepted: uncoded(taken), present: uncoded(wrongKey), open: 1},
 	} {
-		stored, _, err := problems.Accept(nil, problems.All(reporting(tt.accepted)), problems.AcceptRequest{Problem: "gossip-off"}, "ann", now())
+		stored, _, err := problems.Accept(nil, problems.All(reporting(tt.accepted)), problems.AcceptRequest{Problem: "gossip-off"}, "ann", problemstest.Now())
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -133,7 +132,7 @@ func TestAccept_OutlastsARewordingButNotAnotherReason(t *testing.T) {
 
 func TestAccept_StoresWhatReleasedManagersCompare(t *testing.T) {
 	p := problems.Problem{Kind: "gossip-off", Node: "w", What: "node w: 2 ports are taken (reported 1m ago)"}
-	stored, _, err := problems.Accept(nil, []problems.Problem{p}, problems.AcceptRequest{Problem: "gossip-off"}, "ann", now())
+	stored, _, err := problems.Accept(nil, []problems.Problem{p}, problems.AcceptRequest{Problem: "gossip-off"}, "ann", problemstest.Now())
 	if err != nil {
 		t.Fatal(err)
 	}

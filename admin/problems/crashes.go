@@ -2,7 +2,6 @@ package problems
 
 import (
 	"cmp"
-	"fmt"
 	"maps"
 	"slices"
 	"time"
@@ -17,72 +16,6 @@ import (
 // service have the fingerprint of their spec as their part. A manager shows them as one problem of the service, which
 // therefore keeps its identity when tasks move, and ends with a new spec.
 
-// Failing is a container or service on this node that keeps crashing, or has lost processes to its memory limit.
-type Failing struct {
-	Name string
-	// IsService is set for the tasks of a service. Spec is their fingerprint, and is empty if that is unknown.
-	IsService bool
-	Spec      string
-	// Elsewhere is set if the service has no such task on this node now.
-	Elsewhere bool
-	// Killed is set for OOM kills under a limit of Limit bytes. Otherwise Cause is that of the last crash.
-	Killed bool
-	Limit  int64
-	Cause  string
-	// GaveUp is set if the restart policy has used up its attempts.
-	GaveUp bool
-	// Since and Last are the times of the first and the last failure. The problem ends at Until without another.
-	Since, Last, Until time.Time
-}
-
-func (c Failing) problem() Problem {
-	const layout = "Jan 2 15:04 UTC"
-	last, name := c.Last.UTC().Format(layout), quoted(c.Name)
-	detail := fmt.Sprintf("last crash on %s: %s", last, c.Cause)
-	if c.Killed {
-		detail = fmt.Sprintf("last OOM kill on %s, with a limit of %s", last, size(uint64(c.Limit)))
-	}
-	if c.GaveUp {
-		detail += "; its restart policy has given up"
-	} else {
-		detail += "; unless it happens again, this warning clears on " + c.Until.UTC().Format(layout)
-	}
-	var p Problem
-	switch {
-	case c.IsService && c.Killed:
-		p = New(ServiceOOMKilled, c.Name).WithHint(fmt.Sprintf("skep stats --no-stream %[1]s  # to raise the limit: skep service update --limit-memory SIZE %[1]s", name))
-	case c.IsService:
-		p = New(ServiceCrashes, c.Name).WithHint("skep service logs --since 24h " + name)
-	case c.Killed:
-		p = New(ContainerOOMKilled, c.Name).WithHint(fmt.Sprintf("skep stats --no-stream %[1]s  # to raise the limit: skep update --memory SIZE --memory-swap SIZE %[1]s", name))
-	default:
-		p = New(ContainerCrashes, c.Name).WithHint("skep logs --tail 50 " + name)
-	}
-	return p.WithPart(c.Spec).WithSince(c.Since).WithDetails(detail)
-}
-
-// failing reports the failures on this node. Where the swarm's state is known, [serviceFailures] has those of services.
-func failing(f Facts) (all []Problem) {
-	for _, c := range f.Machine.Failing {
-		crashesToo := c.Killed && slices.ContainsFunc(f.Machine.Failing, func(o Failing) bool {
-			return !o.Killed && o.Name == c.Name && o.IsService == c.IsService && o.Spec == c.Spec
-		})
-		if !crashesToo && (!c.IsService || len(f.Nodes) == 0) {
-			all = append(all, c.problem())
-		}
-	}
-	return all
-}
-
-// withoutFailuresElsewhere returns the facts for a worker's own status. It cannot tell whether a service that has left
-// it still exists.
-func withoutFailuresElsewhere(f Facts) Facts {
-	if len(f.Nodes) == 0 {
-		f.Machine.Failing = slices.DeleteFunc(slices.Clone(f.Machine.Failing), func(c Failing) bool { return c.Elsewhere })
-	}
-	return f
-}
-
 func isServiceFailure(p Problem) bool { return p.Kind == ServiceCrashes || p.Kind == ServiceOOMKilled }
 
 // reportedFailures returns what the nodes report of the failures of services, by service name and in the order of
@@ -91,11 +24,11 @@ func reportedFailures(f Facts) map[string][]Problem {
 	byNode := map[string][]Problem{}
 	for _, r := range f.Reports.Nodes {
 		if i := slices.IndexFunc(f.Nodes, func(n swarm.Node) bool { return n.ID == r.NodeID }); i >= 0 && !r.Outdated {
-			byNode[name(f.Nodes[i])] = r.Problems
+			byNode[NodeName(f.Nodes[i])] = r.Problems
 		}
 	}
-	if own := failing(Facts{Machine: f.Machine}); len(own) > 0 {
-		byNode[f.Machine.Name] = own
+	if slices.ContainsFunc(f.Own, isServiceFailure) {
+		byNode[f.Self.Name] = f.Own
 	}
 	byService := map[string][]Problem{}
 	for _, node := range slices.Sorted(maps.Keys(byNode)) {
@@ -129,7 +62,7 @@ func serviceFailures(s swarm.Service, tasks []swarm.Task, reports []Problem, now
 		p := New(kind, s.Spec.Name).WithHint(byKind[kind][0].Hint)
 		for _, r := range byKind[kind] {
 			p = p.WithSince(earliest(p.Since, r.Since))
-			if len(p.Details) < maxReasons && len(r.Details) > 0 {
+			if len(p.Details) < MaxReasons && len(r.Details) > 0 {
 				p = p.WithDetails("node " + r.Node + ": " + r.Details[0])
 			}
 		}

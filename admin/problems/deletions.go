@@ -57,7 +57,7 @@ func withCauses(all []Problem, d Disk) []Problem {
 	const mostNames = 5
 	var details, names []string
 	for _, c := range d.Stopped[:min(len(d.Stopped), mostNames)] {
-		names = append(names, fmt.Sprintf("%s (%s in %d files)", c.Name, size(c.Bytes), c.Files))
+		names = append(names, fmt.Sprintf("%s (%s in %d files)", c.Name, Size(c.Bytes), c.Files))
 	}
 	if len(d.Stopped) > mostNames {
 		names = append(names, fmt.Sprintf("and %d more", len(d.Stopped)-mostNames))

@@ -31,7 +31,7 @@ func TestDisks_ReportDeletionsByWhatTheyCost(t *testing.T) {
 		d := tt.disk
 		d.Path, d.Main, d.Size, d.Free = "/data", true, 100<<30, 2300<<20
 		var found []problems.Problem
-		for _, p := range problems.Own(problems.Facts{Machine: problems.Machine{Disks: []problems.Disk{d}}}) {
+		for _, p := range problems.OfDisks(problems.Facts{}, []problems.Disk{d}) {
 			if strings.Contains(p.What, "disk") {
 				found = append(found, p)
 			}

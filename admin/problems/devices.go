@@ -1,7 +1,6 @@
 package problems
 
 import (
-	"maps"
 	"slices"
 
 	"github.com/moby/moby/api/types/swarm"
@@ -11,17 +10,8 @@ import (
 )
 
 // Containers get GPUs and other devices through the Container Device Interface (CDI): files on each node, written by
-// the vendor's tool, describe the node's devices. The checks in this file report a CDI file that cannot be used, and
-// explain why a service that asks for devices finds no node.
-
-// brokenCDI returns a problem for each CDI file of this node that cannot be used.
-func brokenCDI(f Facts) (all []Problem) {
-	for _, path := range slices.Sorted(maps.Keys(f.Machine.BrokenCDI)) {
-		all = append(all, New(CDIFileBroken, path, f.Machine.BrokenCDI[path]).
-			WithHint("ls -l "+quoted(path)+"  # on this node; remove the file, or regenerate it with the vendor's tool, such as 'nvidia-ctk cdi generate'"))
-	}
-	return all
-}
+// the vendor's tool, describe the node's devices. This file explains
+// why a service that asks for devices finds no node.
 
 // missingDevices returns a sentence for each device that a service asks for and that no ready, active node has. A
 // service can ask for shared devices, all of which one node must have, and can reserve devices of a kind.

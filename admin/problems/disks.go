@@ -6,10 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/moby/moby/api/types/swarm"
-
 	"skep/store/durable"
-	"skep/store/labelspec"
 )
 
 // The checks in this file report the file systems of this node that have failed, have recorded errors, or are running
@@ -75,9 +72,9 @@ func (d Disk) Failed() string {
 	return ""
 }
 
-// disks returns the problems of all disks. Those of other disks than the main one are told apart by the disk's path.
-func disks(f Facts) (all []Problem) {
-	for _, d := range f.Machine.Disks {
+// OfDisks returns the problems of a node's disks. Those of other disks than the main one are told apart by their paths.
+func OfDisks(f Facts, disks []Disk) (all []Problem) {
+	for _, d := range disks {
 		for _, p := range slices.Concat(diskHealth(f, d), withCauses(diskRoom(f, d), d), diskDeletions(d)) {
 			if !d.Main {
 				p = p.WithPart(d.Path)
@@ -91,7 +88,7 @@ func disks(f Facts) (all []Problem) {
 // diskHealth reports a disk that has failed, or whose file system has recorded errors.
 func diskHealth(f Facts, d Disk) []Problem {
 	hint := "journalctl --dmesg --priority warning  # shows what the kernel says about the disk"
-	if f.Machine.Image {
+	if f.Self.Image {
 		hint = "skep os logs kernel  # shows what the kernel says about the disk"
 	}
 	switch {
@@ -135,7 +132,7 @@ func diskRoom(f Facts, d Disk) []Problem {
 	lacksInodes := d.FreeFiles < d.Files/10
 	switch {
 	case d.Free < reserve:
-		text := size(d.Free) + " left"
+		text := Size(d.Free) + " left"
 		if len(effects) > 0 {
 			text += ", so " + strings.Join(effects, " and ")
 		}
@@ -143,9 +140,9 @@ func diskRoom(f Facts, d Disk) []Problem {
 	case d.Files > 0 && d.FreeFiles < max(d.Files/100, 1):
 		return []Problem{New(DiskFull, "", d.Path, fmt.Sprintf("inodes for only %d more files", d.FreeFiles)).WithHint(hint)}
 	case d.Free < 2*reserve, isShort && !lacksInodes:
-		return []Problem{New(DiskNearlyFull, "", d.Path, size(d.Free), size(d.Size)).WithHint(hint)}
+		return []Problem{New(DiskNearlyFull, "", d.Path, Size(d.Free), Size(d.Size)).WithHint(hint)}
 	case lacksInodes:
-		if !f.Machine.Image { // the OS image has no shell
+		if !f.Self.Image { // the OS image has no shell
 			hint = "du --inodes -x -d 3 " + quoted(d.Path) + " | sort -n | tail  # shows where the files are"
 		}
 		return []Problem{New(DiskNearlyFull, "", d.Path, fmt.Sprint(d.FreeFiles), fmt.Sprintf("%d inodes", d.Files)).WithHint(hint)}
@@ -153,14 +150,7 @@ func diskRoom(f Facts, d Disk) []Problem {
 		// The figures are details, so that the problem stays the same while they change.
 		days := max(d.FullIn.Round(24*time.Hour)/(24*time.Hour), 1)
 		return []Problem{New(DiskFilling, "", d.Path).WithHint(hint).
-			WithDetails(fmt.Sprintf("its usage grows by %s a day and it has %s left; days until it is full, after Skep has deleted what it can: %d", size(d.Growth), size(d.Free), days))}
+			WithDetails(fmt.Sprintf("its usage grows by %s a day and it has %s left; days until it is full, after Skep has deleted what it can: %d", Size(d.Growth), Size(d.Free), days))}
 	}
 	return nil
-}
-
-// hasFailedVolumes reports whether a node has said that a disk with volumes has failed.
-func hasFailedVolumes(f Facts, node string) bool {
-	return slices.ContainsFunc(f.Nodes, func(n swarm.Node) bool {
-		return n.ID == node && n.Description.Engine.Labels[labelspec.FailedVolumes] != ""
-	})
 }

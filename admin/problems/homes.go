@@ -7,10 +7,10 @@ import "skep/store/object"
 func fillingHomes(f Facts) (all []Problem) {
 	for _, n := range f.Nodes {
 		if used := len(n.Spec.Labels); len(f.Nodes) > 1 && used >= object.MaxHomeLabels*9/10 {
-			all = append(all, New(HomesFilling, name(n), used, object.MaxHomeLabels).OnNode(name(n)).
+			all = append(all, New(HomesFilling, NodeName(n), used, object.MaxHomeLabels).OnNode(NodeName(n)).
 				WithDetails("a service that you then remove and create again may start on another node, with an empty volume",
 					"each skep.home.* label is removed when the volumes or directories that it names are removed").
-				WithHint("on "+name(n)+": skep volume ls --filter dangling=true  # remove those that you no longer need with 'skep volume rm'"))
+				WithHint("on "+NodeName(n)+": skep volume ls --filter dangling=true  # remove those that you no longer need with 'skep volume rm'"))
 		}
 	}
 	return all

@@ -2,6 +2,9 @@ package problems
 
 import "strings"
 
+// SetClock is the hint for a wrong clock, without the end of its comment.
+const SetClock = "timedatectl set-ntp true  # or set the clock by NTP in another way, "
+
 // onImage rewrites the hint of a problem for Skep's OS image. Hints are written as commands for an ordinary Linux, in
 // the form "command  # comment", but the image has no shell and no systemd. onImage replaces them with skep's
 // equivalents.
@@ -15,7 +18,7 @@ func onImage(hint string, own bool) string {
 	command, comment, _ := strings.Cut(hint, "  #")
 	switch program, _, _ := strings.Cut(command, " "); program {
 	case "timedatectl":
-		return "skep node-file edit  # specify a time server in network.ntp, " + strings.TrimPrefix(hint, setClock)
+		return "skep node-file edit  # specify a time server in network.ntp, " + strings.TrimPrefix(hint, SetClock)
 	case "ip":
 		command = "skep os network"
 	case "ss": // on the image, only a container on the host's network can occupy a port

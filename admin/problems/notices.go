@@ -3,26 +3,14 @@ package problems
 import (
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/moby/moby/api/types/swarm"
 )
 
-// notifiers finds notifiers whose last post failed.
-func notifiers(f Facts) (all []Problem) {
-	for _, n := range f.Notifiers {
-		if n.Error != "" {
-			all = append(all, New(NotifierFails, n.Name, day(time.Unix(0, n.Failing)), n.Error).WithSince(time.Unix(0, n.Failing)).
-				WithHint("skep notify test "+n.Name))
-		}
-	}
-	return all
-}
-
 // Everywhere returns the problems of [All], with this node's own ones worded as other managers show
 // them. The result is therefore the same on every manager.
 func Everywhere(f Facts) []Problem {
-	self := swarm.Node{Description: swarm.NodeDescription{Hostname: f.Machine.Name}}
+	self := swarm.Node{Description: swarm.NodeDescription{Hostname: f.Self.Name}}
 	if i := slices.IndexFunc(f.Nodes, func(n swarm.Node) bool { return n.ID == f.Info.NodeID }); i >= 0 {
 		self = f.Nodes[i]
 	}
@@ -42,7 +30,7 @@ func Unheard(f Facts) map[string]bool {
 		missing := f.Reports.Unknown != "" || f.Reports.More > 0 && !listed
 		partial := r.Outdated || r.Unable || len(r.Problems) >= maxReported
 		if n.ID != f.Info.NodeID && (missing || partial || n.Status.State != swarm.NodeStateReady) {
-			names[name(n)] = true
+			names[NodeName(n)] = true
 		}
 	}
 	return names

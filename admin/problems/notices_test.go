@@ -51,7 +51,7 @@ func TestWordsKey_IsThatOfVersionsWithoutKinds(t *testing.T) {
 }
 
 func seenBy(id string) Facts {
-	f := Facts{Info: swarm.Info{NodeID: id, LocalNodeState: swarm.LocalNodeStateActive}, Machine: Machine{Name: id}}
+	f := Facts{Info: swarm.Info{NodeID: id, LocalNodeState: swarm.LocalNodeStateActive}, Self: Self{Name: id}}
 	for _, n := range []string{"m1", "m2", "m3"} {
 		f.Nodes = append(f.Nodes, swarm.Node{ID: n, Status: swarm.NodeStatus{State: swarm.NodeStateReady}})
 	}
@@ -60,7 +60,7 @@ func seenBy(id string) Facts {
 
 func TestOfSwarm_IsTheSameOnEveryManager(t *testing.T) {
 	m1, m2 := seenBy("m1"), seenBy("m2")
-	m1.Machine.Gossip = "port in use"
+	m1.Own = []Problem{New(GossipOff, "", "port in use")}
 	m2.Reports.Nodes = []Report{{NodeID: "m1", Problems: Shorten(Own(m1))}}
 	a, b := Everywhere(m1), Everywhere(m2)
 	if len(a) != 1 || len(b) != 1 || a[0].Key() != b[0].Key() || !Reported(a[0].What, "m1") {

@@ -19,7 +19,7 @@ func TestServices_ReportAWaitOnceItLasts(t *testing.T) {
 		"service web: its pre-deploy command cannot start": {Held: 1, Pending: "no suitable node", Since: now.Add(-time.Minute)},
 	} {
 		got := ""
-		for _, p := range services(Facts{Now: now, Services: []swarm.Service{s}, Waits: map[string]Wait{"id": w}}) {
+		for _, p := range services(Facts{Now: now, Services: []swarm.Service{s}, Progress: map[string]Progress{"id": {Wait: &w}}}) {
 			got += p.What
 		}
 		if got != want {

@@ -37,6 +37,12 @@ type Problem struct {
 	// ID is the name by which a user accepts it, and Accepted is set if one has. Nodes send neither.
 	ID       string    `cbor:"-" json:",omitempty"`
 	Accepted *Accepted `cbor:"-" json:"-"`
+	// Brief makes it a warning of "docker info", too; see [Brief].
+	Brief bool `cbor:"-" json:"-"`
+	// Blocks is set if no task can mount the volume that it is about. A task that waits for that is no second problem.
+	Blocks bool `cbor:"-" json:"-"`
+	// Elsewhere is set if it is about a service that has left this node.
+	Elsewhere bool `cbor:"-" json:"-"`
 	// FromOtherVersion is set if the node that reports it runs another version, whose wording may differ.
 	FromOtherVersion bool `cbor:"-" json:"-"`
 }
@@ -94,6 +100,15 @@ func New(kind Kind, name string, args ...any) Problem {
 		Kind: kind, Subject: Subject{Type: d.Subject, Name: name}, Severity: d.Severity,
 		Code: codeWith(string(kind), args...), What: fmt.Sprintf(sentence, args...),
 	}
+}
+
+// Brief joins lists of problems, and marks them as warnings of "docker info": they concern every user of the node.
+func Brief(lists ...[]Problem) []Problem {
+	all := slices.Concat(lists...)
+	for i := range all {
+		all[i].Brief = true
+	}
+	return all
 }
 
 // WithReason returns p with a colon and the reason after its sentence, unless that is empty.

@@ -10,7 +10,7 @@ import (
 
 // rehearsal reports that this swarm is a rehearsal, so that nobody takes it for the real one.
 func rehearsal(f Facts) []Problem {
-	if !f.Machine.Rehearsal {
+	if !f.Self.Rehearsal {
 		return nil
 	}
 	return []Problem{New(Rehearsal, "").WithDetails(
@@ -25,11 +25,11 @@ func rehearsal(f Facts) []Problem {
 // addresses, and has only one node. A volume's former home is not a second writer: it serves the real volume.
 func intended(f Facts, p Problem) bool {
 	expected := []Kind{BackupOverdue, BackupUnproved, SwarmBackupOverdue, AddressUnserved, VolumeLacksCopies, VolumeCannotFailOver, VolumeTwoWriters}
-	return f.Machine.Rehearsal && slices.Contains(expected, p.Kind)
+	return f.Self.Rehearsal && slices.Contains(expected, p.Kind)
 }
 
 // targetsRealSwarm reports whether a hint would send the user of a rehearsal to another machine. All other machines
 // belong to the real swarm.
 func targetsRealSwarm(f Facts, hint string) bool {
-	return f.Machine.Rehearsal && strings.HasPrefix(hint, "on ")
+	return f.Self.Rehearsal && strings.HasPrefix(hint, "on ")
 }

@@ -4,14 +4,13 @@ import (
 	"testing"
 
 	"github.com/moby/moby/api/types/swarm"
-
-	"skep/pki/backup"
 )
 
 func TestRehearsal_IsNamedInPlaceOfTheBackupsThatItLeavesOut(t *testing.T) {
 	for _, rehearsing := range []bool{false, true} {
 		kinds := map[Kind]bool{}
-		for _, p := range Find(Facts{Machine: Machine{Rehearsal: rehearsing}, StateBackups: []backup.TargetStatus{{Target: "offsite", Overdue: true}}}) {
+		overdue := func(Facts) []Problem { return []Problem{New(SwarmBackupOverdue, "offsite")} }
+		for _, p := range Find(Facts{Self: Self{Rehearsal: rehearsing}, Checks: []func(Facts) []Problem{overdue}}) {
 			kinds[p.Kind] = true
 		}
 		if kinds[Rehearsal] != rehearsing || kinds[SwarmBackupOverdue] == rehearsing {
@@ -23,7 +22,7 @@ func TestRehearsal_IsNamedInPlaceOfTheBackupsThatItLeavesOut(t *testing.T) {
 func TestRehearsal_GivesNoAdviceForTheNodesOfTheRealSwarm(t *testing.T) {
 	down := swarm.Node{ID: "id1", Status: swarm.NodeStatus{State: swarm.NodeStateDown}}
 	for _, rehearsing := range []bool{false, true} {
-		if p := absent(Facts{Machine: Machine{Rehearsal: rehearsing}}, down); (p.Hint == "") != rehearsing {
+		if p := absent(Facts{Self: Self{Rehearsal: rehearsing}}, down); (p.Hint == "") != rehearsing {
 			t.Errorf("in a rehearsal %t: the hint is %q", rehearsing, p.Hint)
 		}
 	}

@@ -52,7 +52,7 @@ func Shorten(all []Problem) (short []Problem) {
 		q := Problem{Kind: p.Kind, Subject: p.Subject, Severity: p.Severity, Code: cut(p.Code), Since: p.Since}
 		q.What, q.Hint = cut(p.What), cut(p.Hint)
 		q.Subject.Name, q.Subject.Part = cut(p.Subject.Name), cut(p.Subject.Part)
-		for _, d := range p.Details[:min(len(p.Details), maxReasons)] {
+		for _, d := range p.Details[:min(len(p.Details), MaxReasons)] {
 			q.Details = append(q.Details, cut(d))
 		}
 		short = append(short, q)
@@ -63,7 +63,7 @@ func Shorten(all []Problem) (short []Problem) {
 // alone finds a node that reaches no leader. A manager that has none says so by [leader], and
 // a node that was removed by [membership].
 func alone(f Facts) []Problem {
-	if f.Machine.Alone == 0 || f.Stale || removed(f) {
+	if f.Self.Alone == 0 || f.Stale || removed(f) {
 		return nil
 	}
 	var managers []string
@@ -76,7 +76,7 @@ func alone(f Facts) []Problem {
 	if len(managers) > 0 {
 		advice += ", and check that this node can reach them at " + strings.Join(managers, ", ")
 	}
-	return []Problem{New(NodeIsolated, "", f.Machine.Alone.Round(time.Second)).WithSince(f.Now.Add(-f.Machine.Alone)).
+	return []Problem{New(NodeIsolated, "", f.Self.Alone.Round(time.Second)).WithSince(f.Now.Add(-f.Self.Alone)).
 		WithDetails(advice, "if they have other addresses now: skep swarm readdress --manager ADDRESS")}
 }
 
@@ -112,12 +112,12 @@ func needsManager(command string) bool {
 
 func (r Report) of(f Facts, n swarm.Node) (all []Problem) {
 	add := func(p Problem) {
-		p = p.foundBy(f, name(n))
-		p.What = fmt.Sprintf("node %s: %s", name(n), p.What)
+		p = p.foundBy(f, NodeName(n))
+		p.What = fmt.Sprintf("node %s: %s", NodeName(n), p.What)
 		if command, comment, _ := strings.Cut(p.Hint, "  #"); takesNode(command) {
-			p.Hint = strings.TrimSuffix(fmt.Sprintf("%s --node %s  #%s", command, quoted(name(n)), comment), "  #")
+			p.Hint = strings.TrimSuffix(fmt.Sprintf("%s --node %s  #%s", command, quoted(NodeName(n)), comment), "  #")
 		} else if p.Hint != "" && !strings.HasPrefix(p.Hint, "on ") && !needsManager(p.Hint) {
-			p.Hint = fmt.Sprintf("on %s: %s", name(n), p.Hint)
+			p.Hint = fmt.Sprintf("on %s: %s", NodeName(n), p.Hint)
 		}
 		all = append(all, p)
 	}

@@ -28,7 +28,7 @@ func isFromOtherVersion(f Facts, p Problem) bool {
 		if n.ID == f.Info.NodeID {
 			own = n.Description.Engine.EngineVersion
 		}
-		if name(n) == p.Node {
+		if NodeName(n) == p.Node {
 			reporters = n.Description.Engine.EngineVersion
 		}
 	}

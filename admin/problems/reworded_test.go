@@ -4,12 +4,13 @@ import (
 	"testing"
 
 	"skep/admin/problems"
+	"skep/admin/problems/problemstest"
 	"skep/store/object"
 )
 
 // reportedBy returns the facts of the manager m2, which runs version 1.2.0, when m1 reports a problem.
 func reportedBy(version, reason string, accepted []object.Acceptance) problems.Facts {
-	f := well()
+	f := problemstest.Well()
 	f.Info.NodeID = "id2"
 	f.Nodes[0].Description.Engine.EngineVersion = version
 	f.Nodes[1].Description.Engine.EngineVersion = "1.2.0"
@@ -23,7 +24,7 @@ func TestAccept_OutlastsAnUpgradeThatRewordsTheReason(t *testing.T) {
 	const before, after, another = "the port is taken", "another program uses the port", "wrong key"
 	for _, hasCode := range []bool{false, true} {
 		old := reportedBy("1.1.0", before, nil)
-		stored, _, err := problems.Accept(nil, problems.All(old), problems.AcceptRequest{Problem: "gossip-off"}, "ann", now())
+		stored, _, err := problems.Accept(nil, problems.All(old), problems.AcceptRequest{Problem: "gossip-off"}, "ann", problemstest.Now())
 		if err != nil {
 			t.Fatal(err)
 		}

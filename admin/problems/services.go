@@ -15,8 +15,8 @@ import (
 	"skep/store/rollout"
 )
 
-// maxReasons limits the reasons that are shown for one service.
-const maxReasons = 3
+// MaxReasons limits the reasons that are shown for one service.
+const MaxReasons = 3
 
 // networks checks the swarm's networks on this node. For those on other nodes
 // there is skep network check.
@@ -38,6 +38,13 @@ func networks(f Facts) (all []Problem) {
 	return all
 }
 
+func firewall(f Facts) []Problem {
+	if f.Network == nil || f.Network.Firewall == "" {
+		return nil
+	}
+	return []Problem{New(FirewallBlocks, "", strings.TrimSuffix(f.Network.Firewall, "."))}
+}
+
 func serviceName(f Facts, id string) string {
 	for _, s := range f.Services {
 		if s.ID == id {
@@ -45,6 +52,17 @@ func serviceName(f Facts, id string) string {
 		}
 	}
 	return id
+}
+
+// Progress is what the swarm knows of a service beyond Docker's object.
+type Progress struct {
+	// Updated is set if its update is paused although no task of an earlier spec is left.
+	Updated bool
+	// Schedule is the state of a job that runs on a schedule.
+	Schedule *object.CronStatus
+	// Wait is what holds back a service with an order of start.
+	Wait   *Wait
+	CutOff []CutOff
 }
 
 // services checks nothing without a leader: the tasks' states are then unknown.
@@ -58,12 +76,12 @@ func services(f Facts) (all []Problem) {
 	}
 	failures := reportedFailures(f)
 	for _, s := range f.Services {
-		if w, ok := f.Waits[s.ID]; ok {
-			all = append(all, waiting(s, w, f.Now)...)
-			s = withoutHeld(s, w)
+		if w := f.Progress[s.ID].Wait; w != nil {
+			all = append(all, waiting(s, *w, f.Now)...)
+			s = withoutHeld(s, *w)
 		}
-		if c, ok := f.Schedules[s.ID]; ok {
-			all = append(all, scheduledJob(s, c, tasks[s.ID])...)
+		if c := f.Progress[s.ID].Schedule; c != nil {
+			all = append(all, scheduledJob(s, *c, tasks[s.ID])...)
 			continue
 		}
 		if s.JobStatus != nil {
@@ -83,7 +101,7 @@ func service(f Facts, s swarm.Service, tasks []swarm.Task) []Problem {
 		all = heldUpdate(f, s, tasks)
 	}
 	failed := failedRequests(tasks)
-	if !rollout.Paused(s.UpdateStatus) || len(all)+len(failed) == 0 && slices.Contains(f.Updated, s.ID) {
+	if !rollout.Paused(s.UpdateStatus) || len(all)+len(failed) == 0 && f.Progress[s.ID].Updated {
 		return all
 	}
 	p := New(UpdatePaused, s.Spec.Name).WithReason(s.UpdateStatus.Message)
@@ -122,22 +140,18 @@ func updateFailures(s swarm.Service, tasks []swarm.Task, now time.Time) []string
 
 // CutOff is a task that is kept on a node that is down, because it can run nowhere else.
 type CutOff struct {
-	ServiceID string
 	// Node is a name, and Volume that of a swarm volume which the task mounts, if there is one.
 	Node, Volume string
 }
 
 // cutOffReasons words the kept tasks of a service as [reasons] would their replacements.
 func cutOffReasons(f Facts, service string) (why []string) {
-	for _, t := range f.CutOff {
-		if t.ServiceID != service {
-			continue
-		}
+	for _, t := range f.Progress[service].CutOff {
 		reason := fmt.Sprintf("%s: its task is kept on %s, which is down, because no other node can run it", swarm.TaskStatePending, t.Node)
 		if t.Volume != "" {
 			reason = fmt.Sprintf("%s: volume %s is on %s, which is down", swarm.TaskStatePending, t.Volume, t.Node)
 		}
-		if len(why) < maxReasons && !slices.Contains(why, reason) {
+		if len(why) < MaxReasons && !slices.Contains(why, reason) {
 			why = append(why, reason)
 		}
 	}
@@ -184,10 +198,10 @@ func endsOfMaintenance(nodes []swarm.Node, why []string) (advice []string) {
 		_, inMaintenance := n.Spec.Labels[labelspec.Maintenance]
 		awaited := slices.ContainsFunc(why, func(reason string) bool {
 			words := strings.FieldsFunc(reason, func(r rune) bool { return strings.ContainsRune(" ,:", r) })
-			return strings.Contains(reason, "is in maintenance") && slices.Contains(words, name(n))
+			return strings.Contains(reason, "is in maintenance") && slices.Contains(words, NodeName(n))
 		})
 		if inMaintenance && awaited && n.Status.State == swarm.NodeStateReady {
-			advice = append(advice, "once the work on that node is done, run: skep node update --label-rm skep.maintenance --availability active "+quoted(name(n)))
+			advice = append(advice, "once the work on that node is done, run: skep node update --label-rm skep.maintenance --availability active "+quoted(NodeName(n)))
 		}
 	}
 	return advice
@@ -243,7 +257,7 @@ func reasons(tasks []swarm.Task) (why []string) {
 	})
 	for _, t := range late {
 		r := fmt.Sprintf("%s: %s", t.Status.State, reason(t))
-		if len(why) < maxReasons && !slices.Contains(why, r) {
+		if len(why) < MaxReasons && !slices.Contains(why, r) {
 			why = append(why, r)
 		}
 	}

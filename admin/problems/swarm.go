@@ -1,7 +1,6 @@
 package problems
 
 import (
-	"cmp"
 	"crypto/x509"
 	"fmt"
 	"strings"
@@ -9,7 +8,6 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
-	"skep/pki"
 	"skep/store/labelspec"
 	"skep/store/object"
 	"skep/store/tunnel"
@@ -19,7 +17,8 @@ import (
 // is valid for less than four times that is reported in its last quarter.
 const rootNotice = 60 * 24 * time.Hour
 
-func noticeFrom(c *x509.Certificate) time.Time {
+// NoticeFrom returns from when the end of a certificate is reported.
+func NoticeFrom(c *x509.Certificate) time.Time {
 	return c.NotAfter.Add(-min(rootNotice, c.NotAfter.Sub(c.NotBefore)/4))
 }
 
@@ -75,18 +74,18 @@ func leader(f Facts) []Problem {
 	var others []string
 	for _, n := range f.Nodes {
 		if n.ManagerStatus != nil && n.ID != f.Info.NodeID {
-			others = append(others, name(n))
+			others = append(others, NodeName(n))
 		}
 	}
 	p := New(NoLeader, "")
-	if f.Machine.Alone > 0 {
-		p = p.WithSince(f.Now.Add(-f.Machine.Alone)).
-			WithDetails(fmt.Sprintf("the states of nodes and tasks are unknown; the last known ones are at least %s old", f.Machine.Alone.Round(time.Second)))
+	if f.Self.Alone > 0 {
+		p = p.WithSince(f.Now.Add(-f.Self.Alone)).
+			WithDetails(fmt.Sprintf("the states of nodes and tasks are unknown; the last known ones are at least %s old", f.Self.Alone.Round(time.Second)))
 	}
 	if len(others) > 0 {
 		p = p.WithDetails("if the other managers have new addresses: skep swarm readdress --manager ADDRESS")
 		p.Hint = fmt.Sprintf("on %s: %s", strings.Join(others, ", "), startNode)
-		if advice := f.Machine.RecoveryAdvice; advice != "" {
+		if advice := f.Self.RecoveryAdvice; advice != "" {
 			p.Hint += "; " + advice
 		}
 	}
@@ -142,44 +141,28 @@ func nodes(f Facts) (all []Problem) {
 	return all
 }
 
-// otherSwarms finds members at whose address a manager of another swarm responds.
-func otherSwarms(f Facts) (all []Problem) {
-	for _, n := range f.Nodes {
-		id := f.Machine.OtherSwarms[n.ID]
-		if isBack := !f.Stale && n.Status.State == swarm.NodeStateReady; id == "" || isBack {
-			continue
-		}
-		all = append(all, New(NodeOtherSwarm, name(n), id).OnNode(name(n)).WithDetails(
-			"docker and curl use that swarm at "+n.Status.Addr+" without a warning",
-			"a reinstalled machine creates a swarm if its node file has swarm.init",
-			"if that swarm is not needed, run 'skep --context NAME -H HOST swarm leave --force' with that machine as HOST, and add the machine again with 'skep node add'").
-			WithHint(fmt.Sprintf("on %s: skep service ls  # shows what was deployed to the other swarm", name(n))))
-	}
-	return all
-}
-
 func unreachableManager(n swarm.Node) Problem {
 	m := n.ManagerStatus
-	p := New(NodeAbsent, name(n), "manager", m.Reachability).OnNode(name(n))
+	p := New(NodeAbsent, NodeName(n), "manager", m.Reachability).OnNode(NodeName(n))
 	if tunnel.Hidden(m.Addr, n.Status.Addr) {
 		return p.WithDetails(fmt.Sprintf("it advertises %s, but is behind NAT at %s", m.Addr, n.Status.Addr),
 			"to keep it as a manager, forward its ports, and run there: skep swarm readdress --advertise-addr "+n.Status.Addr).
-			WithHint("skep node demote " + quoted(name(n)))
+			WithHint("skep node demote " + quoted(NodeName(n)))
 	}
-	return p.WithHint(fmt.Sprintf("on %s: skep status  # the other managers must reach it at %s", name(n), m.Addr))
+	return p.WithHint(fmt.Sprintf("on %s: skep status  # the other managers must reach it at %s", NodeName(n), m.Addr))
 }
 
 // absent describes a node that is not ready.
 func absent(f Facts, n swarm.Node) Problem {
-	p := New(NodeAbsent, name(n), "node", n.Status.State).WithReason(n.Status.Message).WithSince(f.StateSince[n.ID]).
-		OnNode(name(n)).
-		WithHint(absentHint(f, n))
+	p := New(NodeAbsent, NodeName(n), "node", n.Status.State).WithReason(n.Status.Message).WithSince(f.StateSince[n.ID]).
+		OnNode(NodeName(n)).
+		WithHint(AbsentHint(f, n))
 	switch version := n.Description.Engine.EngineVersion; {
-	case f.Machine.Rehearsal: // the node is still running in the real swarm, and needs nothing
+	case f.Self.Rehearsal: // the node is still running in the real swarm, and needs nothing
 		return p.WithHint("")
 	case object.NodeReasonOf(n.Status) == object.NodeAway && object.IsTooOld(version):
 		p.Details = []string{fmt.Sprintf("it runs Skep %s, and must be upgraded to %s or later", version, object.OldestVersion)}
-		p.Hint = fmt.Sprintf("on %s: skep version  # upgrade Skep there; until then it starts no task, also after a reboot", name(n))
+		p.Hint = fmt.Sprintf("on %s: skep version  # upgrade Skep there; until then it starts no task, also after a reboot", NodeName(n))
 	case Unconfirmed(n):
 		p.Details = []string{"the states of its tasks are unknown"}
 	case n.Status.State == swarm.NodeStateDown && object.NodeReasonOf(n.Status) == object.NodeNotRestored:
@@ -187,9 +170,9 @@ func absent(f Facts, n swarm.Node) Problem {
 			"do not start the old managers: a majority of them would run a second copy of every service",
 			"if this node does come back, run 'skep swarm leave --force' on it, and join it again",
 		}
-		p.Hint = "skep node rm " + nodeArgument(f, n)
+		p.Hint = "skep node rm " + NodeArgument(f, n)
 	case n.Status.State == swarm.NodeStateDown && object.NodeReasonOf(n.Status) != object.NodeLeft:
-		p.Details = f.Machine.Address.routerAdvice()
+		p.Details = f.Self.RouterAdvice
 	}
 	if failure := n.Description.Engine.Labels[labelspec.FailedDisk]; failure != "" {
 		p.Details = append(p.Details, "according to its last report, a disk has failed: "+failure, "repair or replace that disk before you start the node")
@@ -197,23 +180,23 @@ func absent(f Facts, n swarm.Node) Problem {
 	return p
 }
 
-// absentHint says what to do about a node that is not ready. Only one that is down may be removed:
+// AbsentHint says what to do about a node that is not ready. Only one that is down may be removed:
 // the tasks of any other may still run, and would be started a second time.
-func absentHint(f Facts, n swarm.Node) string {
-	start := fmt.Sprintf("on %s: %s", name(n), startNode)
+func AbsentHint(f Facts, n swarm.Node) string {
+	start := fmt.Sprintf("on %s: %s", NodeName(n), startNode)
 	if n.Status.State != swarm.NodeStateDown {
 		return start
 	}
 	// Without --force, the command names the volumes and images that would be lost with the node.
-	remove := "skep node rm " + nodeArgument(f, n)
+	remove := "skep node rm " + NodeArgument(f, n)
 	if n.ManagerStatus != nil {
-		remove = fmt.Sprintf("skep node demote %s && %s", nodeArgument(f, n), remove)
+		remove = fmt.Sprintf("skep node demote %s && %s", NodeArgument(f, n), remove)
 	}
 	if object.NodeReasonOf(n.Status) == object.NodeLeft {
 		return remove + "  # it gets a new ID if it joins again"
 	}
 	if _, inMaintenance := n.Spec.Labels[labelspec.Maintenance]; inMaintenance { // it is expected back, and tasks wait for its data
-		return fmt.Sprintf("%s; it is in maintenance, and if it will not return, on a manager: skep node update --label-rm %s %s", start, labelspec.Maintenance, nodeArgument(f, n))
+		return fmt.Sprintf("%s; it is in maintenance, and if it will not return, on a manager: skep node update --label-rm %s %s", start, labelspec.Maintenance, NodeArgument(f, n))
 	}
 	return start + "; if it is gone permanently, on a manager: " + remove
 }
@@ -224,61 +207,9 @@ func Unconfirmed(n swarm.Node) bool {
 	return n.Status.State == swarm.NodeStateUnknown || n.Status.State == swarm.NodeStateDisconnected && object.NodeReasonOf(n.Status) != object.NodeAway
 }
 
-func name(n swarm.Node) string { return cmp.Or(n.Description.Hostname, n.ID) }
-
 func withReason(what, reason string) string {
 	if reason == "" {
 		return what
 	}
 	return what + ": " + reason
-}
-
-func root(f Facts) []Problem {
-	if f.CA == nil || f.CA.Root == nil {
-		return nil
-	}
-	end := f.CA.Root.NotAfter
-	if !pki.Current(f.CA.Root, f.Now) {
-		return []Problem{New(RootInvalid, "", day(f.CA.Root.NotBefore), day(end), day(f.Now)).
-			WithDetails("if the clock is wrong, set it; if it was wrong when the root certificate was created, the swarm needs a new root certificate").
-			WithHint("skep swarm ca --rotate  # only if the clock is right")}
-	}
-	from := noticeFrom(f.CA.Root)
-	if f.Now.Before(from) {
-		return nil
-	}
-	return []Problem{New(RootExpiring, "", day(end)).WithSince(from).WithHint("skep swarm ca --rotate")}
-}
-
-func externalCA(f Facts) []Problem {
-	if f.CA == nil || f.CA.External == "" {
-		return nil
-	}
-	return []Problem{New(ExternalCAFails, "", f.CA.External).
-		WithDetails("fix the CA's signing profiles, or specify another CA with 'skep swarm ca --rotate --external-ca'")}
-}
-
-func unprotected(f Facts) []Problem {
-	if !f.AwaitsUnlockKey {
-		return nil
-	}
-	return []Problem{New(UnlockKeyUnfetched, "").WithHint("skep swarm unlock-key  # store the key outside the swarm: from then on, each manager needs it at every start")}
-}
-
-func unfetchedKey(f Facts) []Problem {
-	if !f.PendingKey {
-		return nil
-	}
-	return []Problem{New(RotatedKeyUnfetched, "").WithHint("skep swarm unlock-key  # store it safely: from then on, the previous key no longer works")}
-}
-
-func oldKeys(f Facts) (all []Problem) {
-	for _, n := range f.NeedOldKey {
-		hint := "on %s: skep swarm unlock  # with the previous key; keep that key until this problem is gone"
-		if n.Status.State == swarm.NodeStateReady {
-			hint = "on %s: skep status  # it may be unable to write to its disk; keep the previous key until this problem is gone"
-		}
-		all = append(all, New(OldUnlockKey, name(n)).OnNode(name(n)).WithHint(fmt.Sprintf(hint, name(n))))
-	}
-	return all
 }

@@ -1,6 +1,7 @@
 package problems_test
 
 import (
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -9,21 +10,14 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/admin/problems"
+	"skep/admin/problems/problemstest"
 	"skep/store/object"
 )
 
-// said returns all problems, each with its details.
-func said(f problems.Facts) (lines []string) {
-	for _, p := range problems.Find(f) {
-		lines = append(append(lines, p.What), p.Details...)
-	}
-	return lines
-}
-
 func crashed(ago time.Duration) swarm.Task {
 	return swarm.Task{
-		ServiceID: "id-web", Slot: 1, DesiredState: swarm.TaskStateShutdown, Meta: swarm.Meta{CreatedAt: now().Add(-ago - time.Second)},
-		Status: swarm.TaskStatus{Timestamp: now().Add(-ago), State: swarm.TaskStateFailed, Err: "task: non-zero exit (1)", Message: object.LastLogLine + "no database"},
+		ServiceID: "id-web", Slot: 1, DesiredState: swarm.TaskStateShutdown, Meta: swarm.Meta{CreatedAt: problemstest.Now().Add(-ago - time.Second)},
+		Status: swarm.TaskStatus{Timestamp: problemstest.Now().Add(-ago), State: swarm.TaskStateFailed, Err: "task: non-zero exit (1)", Message: object.LastLogLine + "no database"},
 	}
 }
 
@@ -43,8 +37,8 @@ func endedBy(err string) []swarm.Task {
 
 func startingFor(age time.Duration) swarm.Task {
 	return swarm.Task{
-		ServiceID: "id-web", Slot: 1, DesiredState: swarm.TaskStateRunning, Meta: swarm.Meta{CreatedAt: now().Add(-age)},
-		Status: swarm.TaskStatus{Timestamp: now().Add(-age), State: swarm.TaskStateStarting, Message: "starting"},
+		ServiceID: "id-web", Slot: 1, DesiredState: swarm.TaskStateRunning, Meta: swarm.Meta{CreatedAt: problemstest.Now().Add(-age)},
+		Status: swarm.TaskStatus{Timestamp: problemstest.Now().Add(-age), State: swarm.TaskStateStarting, Message: "starting"},
 	}
 }
 
@@ -65,8 +59,9 @@ func TestFind_AdvisesARollbackOnlyWhileTheUpdateFails(t *testing.T) {
 		{2, nil, "skep service update web"},
 		{2, []string{"id-web"}, ""},
 	} {
-		f := well()
-		f.Services, f.Updated = []swarm.Service{service("web", c.running, 2)}, c.updated
+		f := problemstest.Well()
+		f.Services = []swarm.Service{problemstest.Service("web", c.running, 2)}
+		f.Progress = map[string]problems.Progress{"id-web": {Updated: slices.Contains(c.updated, "id-web")}}
 		f.Services[0].UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStatePaused}
 		var got string
 		if found := problems.Find(f); len(found) > 0 {
@@ -92,8 +87,8 @@ func TestFind_NamesTheFailureOfAnUpdateWhoseOldTasksRun(t *testing.T) {
 		{name: "a rollback has failed", state: swarm.UpdateStateRollbackPaused, failed: time.Second, hint: "skep service update web", shown: true},
 		{name: "a later task runs", state: swarm.UpdateStatePaused, failed: 2 * time.Minute, hint: "skep service update web"},
 	} {
-		f := well()
-		f.Services[0].UpdateStatus = &swarm.UpdateStatus{State: c.state, StartedAt: new(now().Add(-5 * time.Minute))}
+		f := problemstest.Well()
+		f.Services[0].UpdateStatus = &swarm.UpdateStatus{State: c.state, StartedAt: new(problemstest.Now().Add(-5 * time.Minute))}
 		f.Tasks = []swarm.Task{ran(swarm.TaskStateRunning), crashed(c.failed)}
 		found := problems.Find(f)
 		if len(found) != 1 || !strings.HasPrefix(found[0].Hint, c.hint) || (found[0].Details[0] == cause) != c.shown {
@@ -129,7 +124,9 @@ func TestFind_GoesToTheCauseOfAService(t *testing.T) {
 		{name: "the crashes have stopped", running: 1, tasks: []swarm.Task{crashed(time.Minute), crashed(80 * time.Second)}},
 		{
 			name: "an update has mended it", running: 1, tasks: []swarm.Task{crashed(15 * time.Second), crashed(35 * time.Second)},
-			change: func(s *swarm.Service) { s.UpdateStatus = &swarm.UpdateStatus{StartedAt: new(now().Add(-time.Second))} },
+			change: func(s *swarm.Service) {
+				s.UpdateStatus = &swarm.UpdateStatus{StartedAt: new(problemstest.Now().Add(-time.Second))}
+			},
 		},
 		{
 			name: "a later task has run", tasks: []swarm.Task{crashed(time.Hour), ran(swarm.TaskStateShutdown), waiting("web", "no suitable node")},
@@ -147,7 +144,7 @@ func TestFind_GoesToTheCauseOfAService(t *testing.T) {
 		{
 			name: "the failure was before the update", tasks: []swarm.Task{crashed(time.Hour), startingFor(time.Minute)},
 			change: func(s *swarm.Service) {
-				s.UpdateStatus = &swarm.UpdateStatus{StartedAt: new(now().Add(-2 * time.Minute))}
+				s.UpdateStatus = &swarm.UpdateStatus{StartedAt: new(problemstest.Now().Add(-2 * time.Minute))}
 			},
 			want: []string{"service web: 0 of 1 tasks run", "starting: its container is being started, or has not passed its health check yet"},
 		},
@@ -171,21 +168,21 @@ func TestFind_GoesToTheCauseOfAService(t *testing.T) {
 			want: []string{"service web: 0 of 1 tasks run", "pending: no suitable node", "no available node has a GPU in its CDI files"},
 		},
 	} {
-		f := well()
+		f := problemstest.Well()
 		f.Nodes[0].Spec.Availability = swarm.NodeAvailabilityActive
-		f.Services, f.Tasks = []swarm.Service{service("web", c.running, 1)}, c.tasks
+		f.Services, f.Tasks = []swarm.Service{problemstest.Service("web", c.running, 1)}, c.tasks
 		if c.change != nil {
 			c.change(&f.Services[0])
 		}
-		if diff := cmp.Diff(c.want, said(f)); diff != "" {
+		if diff := cmp.Diff(c.want, problemstest.Said(f)); diff != "" {
 			t.Errorf("%s: %s", c.name, diff)
 		}
 	}
 }
 
 func TestFind_ShowsEachNodesReportWithItsName(t *testing.T) {
-	f := well()
-	f.Machine.Name, f.Machine.Cgroups = "m1", "none"
+	f := problemstest.Well()
+	f.Self.Name, f.Own = "m1", problems.Brief(own(problems.NoControlGroups, "", "none"))
 	full := []problems.Problem{{What: "the disk is full", Hint: "skep system df"}}
 	f.Reports.Nodes = []problems.Report{
 		{NodeID: "id1", Problems: full}, // the node's own facts are newer
@@ -208,11 +205,11 @@ func TestFind_ShowsEachNodesReportWithItsName(t *testing.T) {
 }
 
 func TestFind_NamesANodeThatIsAloneOrAway(t *testing.T) {
-	f := problems.Facts{Info: swarm.Info{LocalNodeState: swarm.LocalNodeStateActive}, Machine: problems.Machine{Alone: time.Minute}}
+	f := problems.Facts{Info: swarm.Info{LocalNodeState: swarm.LocalNodeStateActive}, Self: problems.Self{Alone: time.Minute}}
 	if got := problems.Find(f); len(got) != 1 || !strings.HasPrefix(got[0].What, "this node has had no contact with the swarm's leader for 1m0s") {
 		t.Errorf("a worker alone: %+v", got)
 	}
-	f = well()
+	f = problemstest.Well()
 	f.Nodes[1].Status.State = swarm.NodeStateDisconnected
 	if got := problems.Find(f); len(got) != 1 || strings.Contains(got[0].Hint, "node rm") {
 		t.Errorf("a node whose tasks may still run: %+v", got)
@@ -234,7 +231,7 @@ func TestFind_GivesAHintForAnotherNodeThatNeedsNoShellThere(t *testing.T) {
 		"skep os recovery-key  # keep it": "skep os recovery-key --node m2  # keep it",
 		"skep os unlock":                  "on m2: skep os unlock",
 	} {
-		f := well()
+		f := problemstest.Well()
 		f.Reports.Nodes = []problems.Report{{NodeID: f.Nodes[1].ID, Problems: []problems.Problem{{What: "something", Hint: hint}}}}
 		if found := problems.Find(f); len(found) != 1 || found[0].Hint != want {
 			t.Errorf("got %+v, want the hint %q", found, want)
@@ -244,8 +241,8 @@ func TestFind_GivesAHintForAnotherNodeThatNeedsNoShellThere(t *testing.T) {
 
 // Without --detach, the command waits forever for a job that fails again.
 func TestFind_RunsAFailedJobAgainWithoutWaiting(t *testing.T) {
-	f := well()
-	job := service("web", 0, 1)
+	f := problemstest.Well()
+	job := problemstest.Service("web", 0, 1)
 	job.Spec.Mode = swarm.ServiceMode{ReplicatedJob: new(swarm.ReplicatedJob)}
 	job.JobStatus = new(swarm.JobStatus)
 	failed := crashed(time.Minute)

@@ -31,16 +31,3 @@ func unconfirmedImages(f Facts) (all []Problem) {
 	}
 	return all
 }
-
-// Fallback is a service that is not pinned, and whose task runs an earlier pull of its tag.
-type Fallback struct {
-	Service, Cause string
-}
-
-func fallbacks(f Facts) (all []Problem) {
-	for _, s := range f.Machine.Fallbacks {
-		all = append(all, New(ImageFallback, s.Service).
-			WithDetails(s.Cause, "once the registry responds, run on a manager: skep service update --force --with-registry-auth "+s.Service))
-	}
-	return all
-}

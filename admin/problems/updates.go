@@ -3,16 +3,12 @@ package problems
 import (
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/store/object"
 	"skep/store/object/ready"
 )
-
-// The checks in this file find changes that have not taken effect: the update of a service whose new tasks do not
-// serve, and an HTTP proxy that has missed the updates of services.
 
 // heldUpdate reports an update or rollback that is stuck, because new tasks still do not serve after startGrace.
 func heldUpdate(f Facts, s swarm.Service, tasks []swarm.Task) []Problem {
@@ -52,28 +48,9 @@ func orRollBack(s swarm.Service) string {
 // failedRequests describes the tasks that are still running although they fail too many requests.
 func failedRequests(tasks []swarm.Task) (details []string) {
 	for _, t := range tasks {
-		if t.Status.State == swarm.TaskStateRunning && object.ReasonOf(t.Status) == object.ReasonFailsRequests && len(details) < maxReasons {
+		if t.Status.State == swarm.TaskStateRunning && object.ReasonOf(t.Status) == object.ReasonFailsRequests && len(details) < MaxReasons {
 			details = append(details, fmt.Sprintf("task %.12s still gets requests: %s", t.ID, t.Status.Err))
 		}
 	}
 	return details
-}
-
-// outdatedProxies reports the HTTP proxies with stale routes. A proxy keeps serving while its node's main process is
-// away, but learns of no changes to services then.
-func outdatedProxies(f Facts) (all []Problem) {
-	const most = 5
-	if f.HTTP == nil || f.Stale {
-		return nil
-	}
-	for _, proxy := range f.HTTP.Nodes {
-		i := slices.IndexFunc(f.Nodes, func(n swarm.Node) bool { return n.ID == proxy.ID })
-		if len(proxy.Outdated) == 0 || i < 0 {
-			continue
-		}
-		services := strings.Join(proxy.Outdated[:min(len(proxy.Outdated), most)], ", ")
-		all = append(all, New(ProxyOutdated, proxy.Name).OnNode(proxy.Name).WithHint(absentHint(f, f.Nodes[i])).
-			WithDetails("the proxy has missed changes to "+services+", so requests to that node may fail until Skep is running and connected there again"))
-	}
-	return all
 }

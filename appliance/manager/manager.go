@@ -13,20 +13,15 @@ import (
 
 	"skep/appliance/manager/addresses"
 	"skep/appliance/manager/allocator"
-	"skep/appliance/manager/certificates"
 	"skep/appliance/manager/dispatcher"
 	"skep/appliance/manager/enforcer"
-	"skep/appliance/manager/judge"
 	"skep/appliance/manager/keys"
 	"skep/appliance/manager/orchestrator"
 	"skep/appliance/manager/reaper"
 	"skep/appliance/manager/rebalancer"
 	"skep/appliance/manager/roles"
 	"skep/appliance/manager/scheduler"
-	"skep/appliance/manager/volumes"
 	"skep/appliance/wire"
-	"skep/appliance/wire/volumerpc"
-	"skep/net/lease"
 	"skep/net/presence"
 	"skep/store"
 	"skep/store/object"
@@ -55,23 +50,12 @@ type Config struct {
 	Subnets addresses.Survey
 	// Routed returns the subnets that new networks avoid.
 	Routed allocator.Routed
-	// Traffic asks a node for the counters of its proxy.
-	Traffic judge.Traffic
-	// SaveState is the loop that backs the swarm's state up to its targets.
-	SaveState func(context.Context, store.Proposer) error
-	// CopyImages is the loop that keeps the images of services on two nodes.
-	CopyImages func(context.Context, store.Proposer) error
-	// Rescheduler is the loop that replaces the pool's containers.
-	Rescheduler func(context.Context, store.Proposer) error
-	// Releases is the loop that carries out the releases of stacks.
-	Releases func(context.Context, store.Proposer) error
 	// RollBack writes the rollback of a failed update.
 	RollBack orchestrator.RollBack
-	// Volumes reaches the nodes that have the swarm's volumes.
-	Volumes volumerpc.Nodes
-	// Listen and Leads are for the leases of volumes: see [volumes.Config].
-	Listen lease.Listener
-	Leads  func(context.Context) error
+	// Leads confirms with a quorum that this manager still leads.
+	Leads func(context.Context) error
+	// Loops are those of the node's other parts and of its features.
+	Loops []Loop
 }
 
 // Manager is one manager of the swarm.
@@ -102,50 +86,37 @@ func (m *Manager) Run(ctx context.Context) error {
 	if err := keepRoutesOpen(ctx, m.cfg.Store); err != nil {
 		return fmt.Errorf("take over from an older leader: %w", err)
 	}
-	loops := []duty{
-		{"orchestrator", func(ctx context.Context, s store.Proposer) error { return orchestrator.Run(ctx, s, m.cfg.RollBack) }},
-		{"allocator", func(ctx context.Context, s store.Proposer) error { return allocator.Run(ctx, s, m.cfg.Routed) }},
-		{"scheduler", func(ctx context.Context, s store.Proposer) error { return scheduler.Run(ctx, s, m.cfg.Scheduled) }},
-		{"enforcer", enforcer.Run},
-		{"reaper", reaper.Run},
-		{"rebalancer", rebalancer.Run},
-		{"format level", func(ctx context.Context, s store.Proposer) error {
+	loops := []Loop{
+		OnStore("orchestrator", func(ctx context.Context, s store.Proposer) error { return orchestrator.Run(ctx, s, m.cfg.RollBack) }),
+		OnStore("allocator", func(ctx context.Context, s store.Proposer) error { return allocator.Run(ctx, s, m.cfg.Routed) }),
+		OnStore("scheduler", func(ctx context.Context, s store.Proposer) error { return scheduler.Run(ctx, s, m.cfg.Scheduled) }),
+		OnStore("enforcer", enforcer.Run),
+		OnStore("reaper", reaper.Run),
+		OnStore("rebalancer", rebalancer.Run),
+		OnStore("format level", func(ctx context.Context, s store.Proposer) error {
 			return RaiseLevel(ctx, s, object.CurrentFormat, m.cfg.Logger)
-		}},
-		{"keys", func(ctx context.Context, s store.Proposer) error {
+		}),
+		OnStore("keys", func(ctx context.Context, s store.Proposer) error {
 			return keys.Run(ctx, s, m.Dispatcher.HaveKeys, m.Dispatcher.HaveIPsecKeys)
-		}},
-		{"certificates", func(ctx context.Context, s store.Proposer) error {
-			return certificates.Run(ctx, certificates.Config{Store: s, Unconfirmed: m.Dispatcher.Unconfirmed, Logger: m.cfg.Logger})
-		}},
-		{"dispatcher", func(ctx context.Context, _ store.Proposer) error { return m.Dispatcher.Run(ctx) }},
+		}),
+		OnStore("dispatcher", func(ctx context.Context, _ store.Proposer) error { return m.Dispatcher.Run(ctx) }),
 	}
 	if m.cfg.Replica != nil {
-		loops = append(loops, duty{"roles", m.roles})
+		loops = append(loops, OnStore("roles", m.roles))
 	}
 	if m.cfg.Subnets != nil {
-		loops = append(loops, duty{"floating addresses", m.addresses})
+		loops = append(loops, OnStore("floating addresses", m.addresses).ActingOutside())
 	}
-	if m.cfg.Traffic != nil {
-		loops = append(loops, duty{"judge", func(ctx context.Context, s store.Proposer) error {
-			return judge.Run(ctx, s, m.cfg.Traffic, m.cfg.Logger)
-		}})
-	}
-	given := []duty{{"state backups", m.cfg.SaveState}, {"image copies", m.cfg.CopyImages}, {"rescheduler", m.cfg.Rescheduler}, {"releases", m.cfg.Releases}}
-	loops = append(loops, slices.DeleteFunc(given, func(d duty) bool { return d.run == nil })...)
-	if m.cfg.Volumes != nil {
-		loops = append(loops, duty{"volumes", func(ctx context.Context, s store.Proposer) error {
-			return volumes.Run(ctx, volumes.Config{Store: s, Nodes: m.cfg.Volumes, Logger: m.cfg.Logger, Listen: m.cfg.Listen, Leads: m.cfg.Leads})
-		}})
-	}
+	loops = append(loops, m.cfg.Loops...)
 	if m.cfg.Store.Snapshot().Rehearsal() {
-		loops = slices.DeleteFunc(loops, duty.actsOutside)
+		loops = slices.DeleteFunc(loops, func(l Loop) bool { return l.ActsOutside })
 	}
+	term := Term{Store: m.cfg.Store, Dispatcher: m.Dispatcher, Leads: m.cfg.Leads, Logger: m.cfg.Logger}
 	g, gctx := errgroup.WithContext(ctx)
 	for _, l := range loops {
 		g.Go(func() error {
-			if err := l.run(gctx, m.cfg.Store); err != nil {
-				return fmt.Errorf("%s: %w", l.name, err)
+			if err := l.Run(gctx, term); err != nil {
+				return fmt.Errorf("%s: %w", l.Name, err)
 			}
 			return nil
 		})
@@ -155,18 +126,6 @@ func (m *Manager) Run(ctx context.Context) error {
 		return ctx.Err()
 	}
 	return err
-}
-
-// duty is one loop of the leader.
-type duty struct {
-	name string
-	run  func(context.Context, store.Proposer) error
-}
-
-// actsOutside reports whether a loop does what only the real swarm may do. The pool's containers are
-// no tasks, so nothing would confine their mounts.
-func (d duty) actsOutside() bool {
-	return slices.Contains([]string{"certificates", "floating addresses", "state backups", "rescheduler"}, d.name)
 }
 
 func (m *Manager) roles(ctx context.Context, s store.Proposer) error {

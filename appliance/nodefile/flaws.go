@@ -66,5 +66,5 @@ func (f *Flaws) Problems() (all []problems.Problem) {
 
 // Warnings returns them in the form of docker info, for a locked node.
 func (f *Flaws) Warnings() []string {
-	return problems.Warnings(problems.Facts{Machine: problems.Machine{System: f.Problems()}})
+	return problems.Warnings(problems.Facts{Own: problems.Brief(f.Problems())})
 }

@@ -62,11 +62,13 @@ func inWorld(t *testing.T, do func(w *world)) {
 }
 
 func (w *world) facts(context.Context) problems.Facts {
-	f := problems.Facts{Info: swarm.Info{LocalNodeState: swarm.LocalNodeStateActive}, Notifiers: slices.Collect(w.store.Snapshot().Notifiers.All())}
+	f := problems.Facts{Info: swarm.Info{LocalNodeState: swarm.LocalNodeStateActive}}
+	state := w.store.Snapshot()
+	f.Checks = append(f.Checks, func(f problems.Facts) []problems.Problem { return Problems(f, state) })
 	f.Now = time.Now()
 	f.Accepted = w.store.Snapshot().Cluster().Accepted
 	if w.warns.Load() {
-		f.Machine.Gossip = "no port"
+		f.Own = []problems.Problem{problems.New(problems.GossipOff, "", "no port")}
 	}
 	if w.even.Load() {
 		m := swarm.Node{Status: swarm.NodeStatus{State: "ready"}, ManagerStatus: &swarm.ManagerStatus{Reachability: "reachable"}}

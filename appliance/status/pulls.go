@@ -14,6 +14,7 @@ import (
 	"github.com/moby/moby/api/types/jsonstream"
 	"github.com/moby/moby/api/types/registry"
 
+	"skep/admin/api"
 	"skep/admin/problems"
 	"skep/exec/images"
 	"skep/exec/images/catalog"
@@ -37,10 +38,21 @@ type PullFailures struct {
 }
 
 type failedPull struct {
-	problems.Pull
+	image string
+	at    time.Time
+	err   error
 	lasts time.Duration
 	// lacked is set if the node had no image of that name. Getting one in any way is the repair.
 	lacked bool
+}
+
+func (f failedPull) problem() problems.Problem {
+	when := "once this node reaches the registry"
+	if errors.Is(f.err, syscall.ENOSPC) {
+		when = "once this node has enough disk space; 'skep system df' shows what uses it"
+	}
+	return problems.New(problems.PullFailed, f.image, f.at.UTC().Format("15:04 UTC"), f.err).WithSince(f.at).
+		WithHint("skep pull " + api.ShellWord(f.image) + "  # " + when)
 }
 
 func (p *PullFailures) note(f failedPull, err error) {
@@ -53,7 +65,7 @@ func (p *PullFailures) note(f failedPull, err error) {
 
 // NoteUnattended records a failure of any kind, because no user was there to see it.
 func (p *PullFailures) NoteUnattended(image string, err error) {
-	p.record(failedPull{Pull: problems.Pull{Image: image, At: time.Now()}, lasts: userPullTime}, err)
+	p.record(failedPull{image: image, at: time.Now(), lasts: userPullTime}, err)
 }
 
 // record remembers a failure, or forgets the image's last one if err is nil.
@@ -61,32 +73,31 @@ func (p *PullFailures) record(f failedPull, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if err == nil {
-		delete(p.failed, f.Image)
+		delete(p.failed, f.image)
 		return
 	}
 	if p.failed == nil {
 		p.failed = map[string]failedPull{}
 	}
-	f.Reason = err.Error()
-	f.NoRoom = errors.Is(err, syscall.ENOSPC)
-	p.failed[f.Image] = f
+	f.err = err
+	p.failed[f.image] = f
 	if len(p.failed) > maxPulls {
-		delete(p.failed, p.newest()[maxPulls].Image)
+		delete(p.failed, p.newest()[maxPulls].image)
 	}
 }
 
 func (p *PullFailures) newest() []failedPull {
-	return slices.SortedFunc(maps.Values(p.failed), func(a, b failedPull) int { return b.At.Compare(a.At) })
+	return slices.SortedFunc(maps.Values(p.failed), func(a, b failedPull) int { return b.at.Compare(a.at) })
 }
 
-// List returns the failures that still matter, the last first.
-func (p *PullFailures) List(now time.Time, has func(image string) bool) (all []problems.Pull) {
+// Problems returns the failures that still matter, the last first.
+func (p *PullFailures) Problems(now time.Time, has func(image string) bool) (all []problems.Problem) {
 	p.mu.Lock()
 	failed := p.newest()
 	p.mu.Unlock()
 	for _, f := range failed {
-		if now.Sub(f.At) < f.lasts && (!f.lacked || !has(f.Image)) {
-			all = append(all, f.Pull)
+		if now.Sub(f.at) < f.lasts && (!f.lacked || !has(f.image)) {
+			all = append(all, f.problem())
 		}
 	}
 	return all
@@ -114,7 +125,7 @@ type PulledImages struct {
 // Pull pulls an image and records a failure.
 func (w PulledImages) Pull(ctx context.Context, ref, platform string, auth *registry.AuthConfig, progress func(jsonstream.Message)) error {
 	err := w.PullForUse(ctx, ref, platform, auth, progress)
-	w.pulls.note(failedPull{problems.Pull{Image: ref, At: time.Now()}, w.lasts, err != nil && !w.Complete(ref)}, err)
+	w.pulls.note(failedPull{image: ref, at: time.Now(), lasts: w.lasts, lacked: err != nil && !w.Complete(ref)}, err)
 	return err
 }
 

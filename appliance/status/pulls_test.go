@@ -2,12 +2,11 @@ package status
 
 import (
 	"errors"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/containerd/errdefs"
-
-	"skep/admin/problems"
 )
 
 func TestPulls_AreNamedUntilTheyNoLongerMatter(t *testing.T) {
@@ -23,8 +22,8 @@ func TestPulls_AreNamedUntilTheyNoLongerMatter(t *testing.T) {
 	} {
 		var p PullFailures
 		at := time.Now()
-		p.note(failedPull{problems.Pull{Image: "pg", At: at}, tt.lasts, tt.lacked}, errors.New("timeout"))
-		if got := p.List(at.Add(time.Minute), func(string) bool { return tt.has }); len(got) != tt.want {
+		p.note(failedPull{image: "pg", at: at, lasts: tt.lasts, lacked: tt.lacked}, errors.New("timeout"))
+		if got := p.Problems(at.Add(time.Minute), func(string) bool { return tt.has }); len(got) != tt.want {
 			t.Errorf("%s: got %v", name, got)
 		}
 	}
@@ -33,7 +32,7 @@ func TestPulls_AreNamedUntilTheyNoLongerMatter(t *testing.T) {
 func TestPulls_ARefusalThatNoUserSawIsAProblem(t *testing.T) {
 	var p PullFailures
 	p.NoteUnattended("app", errdefs.ErrUnauthenticated)
-	if got := p.List(time.Now(), func(string) bool { return true }); len(got) != 1 || got[0].Image != "app" {
+	if got := p.Problems(time.Now(), func(string) bool { return true }); len(got) != 1 || !strings.HasPrefix(got[0].What, "image app could not be pulled at ") || !strings.HasPrefix(got[0].Hint, "skep pull app ") {
 		t.Errorf("the problems are %v", got)
 	}
 }

@@ -26,7 +26,7 @@ func TestStartsFile_AProblemKeepsItsStartAcrossARestart(t *testing.T) {
 			synctest.Wait()
 			all := problems.Find(problems.Facts{
 				Now: time.Now(), Memory: file.Memory, Info: swarm.Info{LocalNodeState: swarm.LocalNodeStateActive},
-				Machine: problems.Machine{Gossip: "port in use"}, CA: &problems.CA{External: "no profile"},
+				Own: []problems.Problem{problems.New(problems.GossipOff, "", "port in use")}, Stale: true,
 			})
 			if len(all) != 2 || !all[0].Since.Equal(began) || !all[1].Since.Equal(began) {
 				t.Errorf("after %s: %+v", time.Since(began), all)

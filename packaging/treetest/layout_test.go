@@ -82,9 +82,9 @@ func may() map[string][]string {
 // packages are the core: the swarm and its OS.
 func additions() map[string][]string {
 	return map[string][]string{
-		"proxy":     {"admin/cli/httpcmd", "admin/engine/proxyapi", "appliance/manager/certificates", "net/proxy", "pki/dns01"},
+		"proxy":     {"admin/cli/httpcmd", "admin/engine/proxyapi", "appliance/manager/certificates", "appliance/manager/judge", "appliance/proxyhost", "net/proxy", "pki/dns01"},
 		"volumes":   {"admin/cli/volumecmd", "admin/engine/volumeapi", "appliance/manager/volumes", "appliance/volumehost", "appliance/wire/volumerpc", "exec/treesync", "exec/writes", "net/lease"},
-		"releases":  {"admin/cli/folders", "admin/cli/stackcmd", "admin/compose", "admin/engine/stackapi", "admin/engine/stackhistory", "admin/engine/stackplan", "admin/engine/stackstate", "admin/mounts", "admin/release", "appliance/manager/judge"},
+		"releases":  {"admin/cli/folders", "admin/cli/stackcmd", "admin/compose", "admin/engine/stackapi", "admin/engine/stackhistory", "admin/engine/stackplan", "admin/engine/stackstate", "admin/mounts", "admin/release"},
 		"builder":   {"admin/engine/buildkitapi", "exec/builder"},
 		"migration": {"admin/cli/migrate", "appliance/migrateapi"},
 		"dashboard": {"admin/dashboard"},
@@ -95,7 +95,7 @@ func additions() map[string][]string {
 // wiring lists the packages that assemble the binary from the core and the additions. Any other core package declares
 // an interface for what it needs from an addition.
 func wiring() []string {
-	return []string{"appliance", "appliance/program", "appliance/manager", "admin/engine", "admin/cli"}
+	return []string{"appliance", "appliance/features", "appliance/program", "admin/engine", "admin/cli"}
 }
 
 // top is everything that may lie at the top of the tree, beside dot files.

@@ -2,7 +2,6 @@ package skepapi
 
 import (
 	"context"
-	"net/netip"
 	"time"
 
 	"github.com/moby/moby/api/types/system"
@@ -11,6 +10,7 @@ import (
 	"skep/admin/api"
 	"skep/admin/engine/httpapi"
 	"skep/admin/engine/remote"
+	"skep/admin/engine/swarmcheck"
 	"skep/admin/engine/swarmstate"
 	"skep/admin/overview"
 	"skep/admin/problems"
@@ -40,14 +40,14 @@ type MonitorAPI struct {
 	Containers Containers
 	// NetworksPrepared reports whether Networks.Health answers at once. Nil means that it always does.
 	NetworksPrepared func() bool
-	// Machine returns the problems of this machine. It may be nil.
-	Machine func() problems.Machine
-	// Crowded supplies the field of [problems.Facts]. It may be nil.
-	Crowded func(*store.Snapshot, time.Time) map[string]string
-	// AddedFacts adds the facts about the features that are not part of the core.
-	AddedFacts func(*problems.Facts, *store.Snapshot)
-	// Routed returns the subnets that a node has routes to. It may be nil.
-	Routed func(node string) []netip.Prefix
+	// Examine adds what the node knows of itself. It may be nil.
+	Examine func(*problems.Facts)
+	// Disks returns the file systems with the node's data. It may be nil.
+	Disks func() []problems.Disk
+	// Volumes returns the swarm volumes.
+	Volumes func(*store.Snapshot, time.Time) []api.Volume
+	// Checks are those of other packages.
+	Checks []swarmcheck.Check
 	// Reports returns the problems that the swarm's nodes find of themselves. It may be nil.
 	Reports func(context.Context) problems.Reports
 	// Memory has the starts of problems. It may be nil.

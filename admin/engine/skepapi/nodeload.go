@@ -27,11 +27,11 @@ func (a *MonitorAPI) loadRoute() admin.Route {
 
 func (a *MonitorAPI) readLoad(ctx context.Context) (overview.Load, error) {
 	load, err := a.meter.Read(ctx)
-	if err != nil || a.Machine == nil {
+	if err != nil || a.Disks == nil {
 		return load, err
 	}
 	var fullest float64
-	for _, d := range a.Machine().Disks {
+	for _, d := range a.Disks() {
 		used := d.Size - min(d.Free, d.Size)
 		if share := float64(used) / float64(max(d.Size, 1)); share > fullest {
 			fullest = share

@@ -17,7 +17,6 @@ import (
 	"skep/store"
 	"skep/store/object"
 	"skep/store/pace"
-	"skep/store/volumes"
 )
 
 const (
@@ -109,12 +108,7 @@ func (v *viewer) event(ctx context.Context, ch store.Changes, status overview.St
 		}
 	}
 	f := v.api.facts(ctx, v.api.Swarm.Info(ctx), false)
-	for o := range ch.Snapshot.Services.All() {
-		v.services[o.ID].addTo(&f)
-		addWait(&f, ch.Snapshot, o)
-	}
-	// The adoption of a volume changes no service, so its facts are not read again.
-	f.LeftVolumes = slices.DeleteFunc(f.LeftVolumes, func(l object.LeftVolume) bool { return volumes.Named(ch.Snapshot, l.Name) != nil })
+	addServices(&f, ch.Snapshot, func(id string) *serviceFacts { return v.services[id] })
 	f.Stale = status.Stale
 	if v.api.hasReports(f) {
 		f.Reports = v.api.reports.Get(ctx, v.api.Reports)

@@ -1,27 +1,21 @@
 package skepapi
 
 import (
-	"cmp"
 	"context"
-	"crypto/x509"
-	"encoding/pem"
 	"net/http"
 	"slices"
 	"time"
 
 	"github.com/moby/moby/api/types/swarm"
 
-	"skep/admin/api"
 	"skep/admin/engine/httpapi"
+	"skep/admin/engine/swarmcheck"
 	"skep/admin/engine/swarmstate"
 	"skep/admin/problems"
 	"skep/store"
-	"skep/store/holders"
-	"skep/store/homes"
 	"skep/store/labelspec"
 	"skep/store/object"
 	"skep/store/rollout"
-	"skep/store/unlockkey"
 	"skep/store/volumes"
 )
 
@@ -49,28 +43,84 @@ func (a *MonitorAPI) SwarmFacts(info swarm.Info) problems.Facts {
 	return f
 }
 
-func (a *MonitorAPI) addServices(f *problems.Facts) {
+// facts returns all facts except services and tasks: "docker info" is frequent, and there may be many of them. If brief
+// is set, it leaves out what that command does not show, and does not wait for the networks of a node that starts.
+func (a *MonitorAPI) facts(ctx context.Context, info swarm.Info, brief bool) problems.Facts {
+	f := problems.Facts{Now: time.Now(), Info: info, Stale: swarmstate.Stale(ctx), Memory: a.Memory}
+	if !brief || a.NetworksPrepared == nil || a.NetworksPrepared() {
+		f.Network = new(a.Networks.Health(ctx))
+	}
+	if a.Examine != nil {
+		a.Examine(&f)
+	}
+	a.addState(&f, brief)
+	return f
+}
+
+// addState adds the facts from the swarm's state, except services and tasks, and the checks of that state.
+func (a *MonitorAPI) addState(f *problems.Facts, brief bool) {
 	s, err := a.Swarm.Replica()
 	if err != nil || !f.Info.ControlAvailable {
 		return
 	}
-	for o := range s.Services.All() {
-		factsOf(s, o.ID).addTo(f)
-		addWait(f, s, o)
+	f.StateSince = map[string]time.Time{}
+	for n := range s.Nodes.All() {
+		if n.Status.State != swarm.NodeStateReady && n.StateSince != 0 {
+			f.StateSince[n.ID] = time.Unix(0, n.StateSince)
+		}
+	}
+	if c := s.Cluster(); c != nil {
+		f.Accepted = c.Accepted
+	}
+	f.Nodes = swarmstate.ListOf(s.Nodes.All(), func(*object.Node) bool { return true }, func(n *object.Node) swarm.Node {
+		shown := n.Shown()
+		if !swarmstate.Replicated(n) {
+			shown.ManagerStatus = nil
+		}
+		return shown
+	})
+	f.Checks = append(f.Checks, func(f problems.Facts) []problems.Problem { return swarmcheck.Brief(f, s, a.Swarm.AuthorityProblem()) })
+	if brief {
+		return
+	}
+	f.Volumes = a.Volumes(s, f.Now)
+	for _, check := range slices.Concat([]swarmcheck.Check{swarmcheck.Others, checkTargets}, a.Checks) {
+		f.Checks = append(f.Checks, func(f problems.Facts) []problems.Problem { return check(f, s) })
 	}
 }
 
-func addCutOff(f *problems.Facts, s *store.Snapshot) {
+func (a *MonitorAPI) addServices(f *problems.Facts) {
+	if s, err := a.Swarm.Replica(); err == nil && f.Info.ControlAvailable {
+		addServices(f, s, func(id string) *serviceFacts { return factsOf(s, id) })
+	}
+}
+
+// addServices adds the services of s. of returns [factsOf], perhaps from a cache.
+func addServices(f *problems.Facts, s *store.Snapshot, of func(id string) *serviceFacts) {
+	cutOff := cutOffTasks(s)
+	f.Progress = map[string]problems.Progress{}
+	for o := range s.Services.All() {
+		if known := of(o.ID); known != nil {
+			f.Services, f.Tasks = append(f.Services, known.service), append(f.Tasks, known.tasks...)
+			f.Progress[o.ID] = problems.Progress{Updated: known.updated, Schedule: o.Cron, Wait: waitOf(s, o), CutOff: cutOff[o.ID]}
+		}
+	}
+}
+
+// cutOffTasks returns the tasks that are kept on nodes that are down, by service ID.
+func cutOffTasks(s *store.Snapshot) map[string][]problems.CutOff {
+	all := map[string][]problems.CutOff{}
 	for _, t := range s.CutOff() {
 		n, _ := s.Nodes.Get(t.NodeID) // the task was found by its node
-		kept := problems.CutOff{ServiceID: t.ServiceID, Node: cmp.Or(n.Description.Hostname, n.ID)}
+		kept := problems.CutOff{Node: problems.NodeName(n.Node)}
 		for _, u := range volumes.UsesOf(s, t) {
 			if u.Volume != nil {
 				kept.Volume = u.Volume.Name
 			}
 		}
-		f.CutOff = append(f.CutOff, kept)
+		all[t.ServiceID] = append(all[t.ServiceID], kept)
 	}
+	return all
 }
 
 // hasReports reports whether the leader can be asked for the problems of other nodes.
@@ -82,9 +132,7 @@ func (a *MonitorAPI) hasReports(f problems.Facts) bool {
 type serviceFacts struct {
 	service swarm.Service
 	tasks   []swarm.Task
-	left    []object.LeftVolume
 	updated bool
-	cron    *object.CronStatus
 }
 
 // factsOf returns nil for a removed service, and for a run, whose user sees how it goes.
@@ -93,7 +141,7 @@ func factsOf(s *store.Snapshot, id string) *serviceFacts {
 	if !ok || o.PendingDelete || labelspec.IsRun(o.Spec.Annotations) {
 		return nil
 	}
-	f, status := &serviceFacts{service: o.Service, left: homes.Left(s, o), cron: o.Cron}, swarmstate.ServiceStatus(s, o)
+	f, status := &serviceFacts{service: o.Service}, swarmstate.ServiceStatus(s, o)
 	f.service.ServiceStatus = status
 	f.updated = rollout.Paused(o.UpdateStatus) && allUpToDate(s, o)
 	// In an update, old tasks may make the number up while new ones fail.
@@ -135,115 +183,6 @@ func allUpToDate(s *store.Snapshot, o *object.Service) bool {
 		}
 	}
 	return true
-}
-
-func (s *serviceFacts) addTo(f *problems.Facts) {
-	if s != nil {
-		f.Services, f.Tasks = append(f.Services, s.service), append(f.Tasks, s.tasks...)
-		f.LeftVolumes = append(f.LeftVolumes, s.left...)
-		if s.cron != nil {
-			if f.Schedules == nil {
-				f.Schedules = map[string]object.CronStatus{}
-			}
-			f.Schedules[s.service.ID] = *s.cron
-		}
-		if s.updated {
-			f.Updated = append(f.Updated, s.service.ID)
-		}
-	}
-}
-
-// facts returns all facts except services and tasks: "docker info" is frequent,
-// and there may be many of them. If brief is set, it does not wait for the networks of a node that starts.
-func (a *MonitorAPI) facts(ctx context.Context, info swarm.Info, brief bool) problems.Facts {
-	f := problems.Facts{Now: time.Now(), Info: info, Stale: swarmstate.Stale(ctx), Memory: a.Memory}
-	if !brief || a.NetworksPrepared == nil || a.NetworksPrepared() {
-		f.Network = new(a.Networks.Health(ctx))
-	}
-	if a.Machine != nil {
-		f.Machine = a.Machine()
-		f.Accepted = f.Machine.Accepted
-	}
-	a.addState(&f, brief)
-	return f
-}
-
-// addState adds the facts from the swarm's state, except services and tasks.
-func (a *MonitorAPI) addState(f *problems.Facts, brief bool) {
-	s, err := a.Swarm.Replica()
-	if err != nil || !f.Info.ControlAvailable {
-		return
-	}
-	f.StateSince = map[string]time.Time{}
-	for n := range s.Nodes.All() {
-		if n.Status.State != swarm.NodeStateReady && n.StateSince != 0 {
-			f.StateSince[n.ID] = time.Unix(0, n.StateSince)
-		}
-	}
-	f.Level = s.Cluster().Level()
-	addUnlockKey(f, s)
-	f.Exposed = exposedNodes(s)
-	a.addRoutes(f, s)
-	addCutOff(f, s)
-	if c := s.Cluster(); c != nil {
-		f.Accepted = c.Accepted
-		for _, u := range c.Users {
-			if u.Issued > c.Revoked[u.Name] && !s.Rehearsal() { // a rehearsal admits no users
-				f.Users = append(f.Users, api.StoredCertificate(u))
-			}
-		}
-	}
-	f.Nodes = swarmstate.ListOf(s.Nodes.All(), func(*object.Node) bool { return true }, func(n *object.Node) swarm.Node {
-		shown := n.Shown()
-		if !swarmstate.Replicated(n) {
-			shown.ManagerStatus = nil
-		}
-		return shown
-	})
-	f.StateBackups = targetStatuses(s, f.Now)
-	f.CA = a.authority(s)
-	f.Notifiers = slices.Collect(s.Notifiers.All())
-	if !brief {
-		for o := range s.Addresses.All() {
-			f.Floating = append(f.Floating, problems.Floating(holders.StatusOf(s, o)))
-		}
-		for _, split := range homes.NewSharing(s).Splits() {
-			f.Splits = append(f.Splits, problems.Split(split))
-		}
-		if a.Crowded != nil {
-			f.Crowded = a.Crowded(s, f.Now)
-		}
-		f.AddressesInUse = s.AddressesInUse()
-		f.FormerUses = formerUses(s)
-		a.AddedFacts(f, s)
-		f.Unmoved = slices.DeleteFunc(slices.Collect(s.PoolRecords()), func(p *object.PoolContainer) bool { return p.Error == "" })
-	}
-}
-
-func addUnlockKey(f *problems.Facts, s *store.Snapshot) {
-	c := s.Cluster()
-	if unlockkey.Pending(c) {
-		// The store does not say whether there was a key before. A manager that is locked does.
-		f.PendingKey = unlockkey.AnyLocked(s)
-		f.AwaitsUnlockKey = !f.PendingKey
-		return
-	}
-	f.AwaitsUnlockKey = swarmstate.AwaitsUnlockKey(c)
-	for _, n := range unlockkey.NeedOldKey(s) {
-		f.NeedOldKey = append(f.NeedOldKey, n.Node)
-	}
-}
-
-func (a *MonitorAPI) authority(s *store.Snapshot) *problems.CA {
-	c := s.Cluster()
-	if c == nil {
-		return nil
-	}
-	ca := &problems.CA{External: a.Swarm.AuthorityProblem()}
-	if block, _ := pem.Decode(c.RootCA.Cert); block != nil {
-		ca.Root, _ = x509.ParseCertificate(block.Bytes) // nil if it is invalid
-	}
-	return ca
 }
 
 // Warnings returns the problems for docker info. It does not look at services and tasks.

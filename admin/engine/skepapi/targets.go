@@ -45,7 +45,8 @@ func (a *API) targetRoutes() []admin.Route {
 	}, a.restoreRoutes()...)
 }
 
-func targetStatuses(s *store.Snapshot, now time.Time) (list []backup.TargetStatus) {
+// TargetStatuses describes the targets of the swarm's own backups.
+func TargetStatuses(s *store.Snapshot, now time.Time) (list []backup.TargetStatus) {
 	for b := range s.StateBackups.All() {
 		due := volumes.SwarmBackupScheduled(b)
 		status := backup.TargetStatus{
@@ -66,7 +67,7 @@ func (a *API) listTargets(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	return httpapi.WriteJSON(w, http.StatusOK, httpapi.Listed(targetStatuses(s, time.Now())))
+	return httpapi.WriteJSON(w, http.StatusOK, httpapi.Listed(TargetStatuses(s, time.Now())))
 }
 
 func findTarget(s *store.Snapshot, name string) (*object.StateBackup, error) {

@@ -11,11 +11,11 @@ import (
 	"skep/store/startorder"
 )
 
-// addWait adds what holds back a service. That depends on other services, so it is never cached.
-func addWait(f *problems.Facts, s *store.Snapshot, o *object.Service) {
+// waitOf returns what holds back a service, or nil. That depends on other services, so it is never cached.
+func waitOf(s *store.Snapshot, o *object.Service) *problems.Wait {
 	after, waits := startorder.Waiting(s, o)
 	if !waits && !o.AwaitsPreDeploy() {
-		return
+		return nil
 	}
 	w := problems.Wait{For: after.For, Why: after.Why, Missing: after.Missing, Failed: o.Order.Run.Error}
 	held, since := heldTasks(s, o)
@@ -33,10 +33,7 @@ func addWait(f *problems.Facts, s *store.Snapshot, o *object.Service) {
 	default:
 		w.Since = drainedSince(s, o)
 	}
-	if f.Waits == nil {
-		f.Waits = map[string]problems.Wait{}
-	}
-	f.Waits[o.ID] = w
+	return &w
 }
 
 // heldTasks counts the tasks that lack nothing but their release, and returns when the first was created.

@@ -1,35 +1,90 @@
 package stackstate
 
 import (
+	"fmt"
+	"strings"
+
+	"github.com/moby/moby/api/types/swarm"
+
+	"skep/admin/api"
 	"skep/admin/problems"
 	"skep/admin/release"
 	"skep/store"
+	"skep/store/labelspec"
 	"skep/store/object"
 )
 
-// FailedReleases returns the failed deploys that "skep status" reports. A release, which is one deploy of a stack, is
-// reported if it is the stack's last, has failed, and the stack has not recovered since (see [release.Lingers]). Each
-// comes with the release that a rollback would return to.
-func FailedReleases(s *store.Snapshot) (all []problems.FailedRelease) {
+// Problems returns those of stacks and their releases. A release is one deploy or rollback of a stack.
+func Problems(f problems.Facts, s *store.Snapshot) (all []problems.Problem) {
 	for r := range s.Releases.All() {
-		if r.Outcome != object.Failed || s.LastRelease(r.Stack) != r || !release.Lingers(r, Stack(s, r.Stack)) {
+		switch {
+		case s.LastRelease(r.Stack) != r:
+		case r.Outcome == object.Failed && !f.Stale && release.Lingers(r, Stack(s, r.Stack)):
+			all = append(all, failed(s, r))
+		case r.Outcome == object.Succeeded && len(r.Withheld) > 0:
+			all = append(all, incomplete(r))
+		}
+	}
+	return append(all, formerUses(s)...)
+}
+
+// failed reports a failed release from which its stack has not recovered. The leader carries a release out, so its user
+// may have disconnected before it failed.
+func failed(s *store.Snapshot, r *object.Release) problems.Problem {
+	hint := fmt.Sprintf("skep stack history %s  # fix the cause, and deploy again", r.Stack)
+	isRollback := r.Origin != 0
+	if previous := release.Previous(s.History(r.Stack), release.State{}); previous != nil && !isRollback {
+		hint = fmt.Sprintf("skep stack rollback %s  # to release %d; or fix the cause, and deploy again", r.Stack, previous.Number)
+	}
+	details := strings.Split(r.Error, "\n")
+	return problems.New(problems.ReleaseFailed, r.Stack, r.Number).WithSince(r.Ended).
+		WithDetails(details[:min(len(details), problems.MaxReasons)]...).WithHint(hint)
+}
+
+// incomplete reports what a release lacks. A deploy without --atomic says that, and still exits with 0.
+func incomplete(r *object.Release) problems.Problem {
+	return problems.New(problems.ReleaseIncomplete, r.Stack, r.Number).WithSince(r.Ended).
+		WithDetails(r.Withheld[:min(len(r.Withheld), problems.MaxReasons)]...).
+		WithHint(fmt.Sprintf("skep stack diff %s  # run in the project's directory to see what to do; then deploy again", r.Stack))
+}
+
+// formerUses reports the services that a stack's deploy has left with a former version of its secret or
+// config, because they are outside of the stack.
+func formerUses(s *store.Snapshot) (all []problems.Problem) {
+	for svc := range s.Services.All() {
+		c := svc.Spec.TaskTemplate.ContainerSpec
+		if c == nil || svc.PendingDelete {
 			continue
 		}
-		failed := problems.FailedRelease{Release: r}
-		if previous := release.Previous(s.History(r.Stack), release.State{}); previous != nil {
-			failed.Previous = previous.Number
+		add := func(kind string, used, current swarm.Annotations) {
+			if stack := current.Labels[labelspec.Stack]; stack != "" && stack != svc.Spec.Labels[labelspec.Stack] {
+				all = append(all, problems.New(problems.FormerVersion, svc.Spec.Name, kind, current.Name, stack).WithPart(kind+" "+current.Name).
+					WithDetails("that version is now called "+used.Name).
+					WithHint(fmt.Sprintf("skep %s update %s  # updates all services that use it to the current version", kind, api.ShellWord(current.Name))))
+			}
 		}
-		all = append(all, failed)
+		for _, ref := range c.Secrets {
+			if used, current, ok := versions(s.Secrets, ref.SecretID, func(o *object.Secret) swarm.Annotations { return o.Spec.Annotations }); ok {
+				add("secret", used, current)
+			}
+		}
+		for _, ref := range c.Configs {
+			if used, current, ok := versions(s.Configs, ref.ConfigID, func(o *object.Config) swarm.Annotations { return o.Spec.Annotations }); ok {
+				add("config", used, current)
+			}
+		}
 	}
 	return all
 }
 
-// IncompleteReleases returns the last releases that have succeeded without all that they were to bring.
-func IncompleteReleases(s *store.Snapshot) (all []*object.Release) {
-	for r := range s.Releases.All() {
-		if r.Outcome == object.Succeeded && len(r.Withheld) > 0 && s.LastRelease(r.Stack) == r {
-			all = append(all, r)
-		}
+// versions returns the names of a former version and of the object that has taken its place.
+func versions[O object.Object](t *store.Table[O], id string, names func(O) swarm.Annotations) (used, current swarm.Annotations, ok bool) {
+	o, ok := t.Get(id)
+	if !ok || labelspec.FormerOf(names(o)) == "" {
+		return used, current, false
 	}
-	return all
+	for successor := range t.By(store.ByName, labelspec.FormerOf(names(o))) {
+		return names(o), names(successor), true
+	}
+	return used, current, false
 }

@@ -2,40 +2,15 @@ package swarmapi
 
 import (
 	"context"
-	"time"
 
 	"skep/admin/engine/pipeline"
 	"skep/store"
 	"skep/store/cron"
 	"skep/store/homes"
-	"skep/store/httproute"
 	"skep/store/startorder"
 )
 
 // The steps in this file connect the rule packages of store to the pipeline.
-
-// routesStep refuses HTTP routes that cannot work or that another service has, and keeps routes closed whose
-// authorizer goes away.
-func routesStep() pipeline.Step {
-	check := func(_ context.Context, c *pipeline.Change) error {
-		if c.Spec == nil {
-			return nil
-		}
-		return httproute.Draft{State: c.State, Services: c.Earlier.Services, Secrets: c.Earlier.Secrets}.Check(c.Old, *c.Spec, time.Now())
-	}
-	return pipeline.Step{For: pipeline.Any, Removals: true, Check: check, Apply: func(ctx context.Context, c *pipeline.Change, tx *store.Tx) error {
-		// Another service may have taken a route since the check. That must not leave a failed update in place.
-		if !c.Is(pipeline.AutoRollback) {
-			if err := check(ctx, c); err != nil {
-				return err
-			}
-		}
-		if c.Old == nil {
-			return nil
-		}
-		return httproute.KeepGuarded(tx, c.Old, c.New)
-	}}
-}
 
 // startOrderStep refuses circles of dependencies, and makes a pre-deploy command due.
 func startOrderStep() pipeline.Step {

@@ -17,7 +17,6 @@ func (a *API) Pipeline() pipeline.Pipeline {
 		a.hostAccessStep(),
 		a.dockerPathsStep(),
 		a.versionStep(),
-		routesStep(),
 		startOrderStep(),
 		scheduleStep(),
 		skipJobsStep(),

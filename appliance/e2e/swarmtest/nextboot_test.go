@@ -39,7 +39,7 @@ func TestLevelOf_ReadsRealPrograms(t *testing.T) {
 }
 
 func TestScreen_KnowsTheWarningAboutAutolock(t *testing.T) {
-	if got := problems.Warnings(problems.Facts{AwaitsUnlockKey: true}); len(got) != 1 || !strings.Contains(got[0], initctl.Unprotected) {
+	if got := problems.Warnings(problems.Facts{Own: problems.Brief([]problems.Problem{problems.New(problems.UnlockKeyUnfetched, "")})}); len(got) != 1 || !strings.Contains(got[0], initctl.Unprotected) {
 		t.Errorf("docker info warns of %q", got)
 	}
 }

@@ -54,7 +54,7 @@ type look struct {
 }
 
 func lookAt(f problems.Facts, snap *store.Snapshot) look {
-	l := look{now: f.Now, self: f.Machine.Name, seesSwarm: snap != nil && !f.Stale, unheard: problems.Unheard(f), snap: snap}
+	l := look{now: f.Now, self: f.Self.Name, seesSwarm: snap != nil && !f.Stale, unheard: problems.Unheard(f), snap: snap}
 	for _, p := range problems.Everywhere(f) {
 		if p.Kind == problems.NoLeader { // the other managers may have one
 			p = problems.New(problems.LeaderUnknown, l.self).OnNode(l.self).WithSince(p.Since)

@@ -113,7 +113,7 @@ func TestProblems_DoNotEndAgainWhenAManagerReturns(t *testing.T) {
 }
 
 func TestLook_KnowsOnlyWhatWasReported(t *testing.T) {
-	f := problems.Facts{Now: epoch, Machine: problems.Machine{Name: "m1"}, Info: swarm.Info{NodeID: "m1", LocalNodeState: swarm.LocalNodeStateActive, ControlAvailable: true}}
+	f := problems.Facts{Now: epoch, Self: problems.Self{Name: "m1"}, Info: swarm.Info{NodeID: "m1", LocalNodeState: swarm.LocalNodeStateActive, ControlAvailable: true}}
 	for _, name := range []string{"m1", "w1"} {
 		f.Nodes = append(f.Nodes, swarm.Node{ID: name, Description: swarm.NodeDescription{Hostname: name}, Status: swarm.NodeStatus{State: swarm.NodeStateReady}})
 	}

@@ -18,6 +18,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/appliance/agent"
+	"skep/appliance/features"
 	"skep/appliance/manager"
 	"skep/appliance/wire"
 	"skep/pki"
@@ -127,15 +128,16 @@ func (s *swarmed) end() {
 // lead is what a manager does while it leads: the loops, and the sessions.
 func (s *swarmed) lead(ctx context.Context, c *storetest.Cluster, name string, m *replica.Member) error {
 	cfg := manager.Config{Store: misdated{m, s}, NodeID: name, Logger: logger, Ask: s.keepers(name)}
-	if s.storage != nil {
-		cfg.Volumes = volumeNodes{s.storage, name}
-	}
+	volumes := features.Volumes{Nodes: volumeNodes{s.storage, name}}
 	if s.leases != nil {
-		cfg.Listen = s.leases.listener(name)
+		volumes.Listen = s.leases.listener(name)
 		cfg.Leads = func(ctx context.Context) error {
 			_, err := m.ReadIndex(ctx)
 			return err
 		}
+	}
+	if s.storage != nil {
+		cfg.Loops = []manager.Loop{volumes.LeaderLoop()}
 	}
 	mgr := manager.New(cfg)
 	end := c.Net.Listen(name+port, 0)

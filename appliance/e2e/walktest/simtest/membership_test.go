@@ -15,6 +15,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/appliance/agent"
+	"skep/appliance/features"
 	"skep/appliance/manager"
 	"skep/appliance/wire/volumerpc"
 	"skep/pki"
@@ -93,7 +94,8 @@ func (p *process) enter(is member) {
 	}
 	if is.state != nil {
 		d.manager = manager.New(manager.Config{
-			Store: is.state, NodeID: is.node, Logger: p.logger, Volumes: volumerpc.NewClient(p.connect), Releases: p.api.CarryOutReleases,
+			Store: is.state, NodeID: is.node, Logger: p.logger,
+			Loops:    append(p.releases.Work().LeaderLoops, features.Volumes{Nodes: volumerpc.NewClient(p.connect)}.LeaderLoop()),
 			RollBack: p.api.RollBackFailedUpdate,
 		})
 		run("manager", d.manager.Run)

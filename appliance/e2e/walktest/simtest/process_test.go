@@ -5,7 +5,6 @@ import (
 	"errors"
 	"flag"
 	"log/slog"
-	"maps"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -22,12 +21,13 @@ import (
 	"skep/admin/engine/httpapi"
 	"skep/admin/engine/swarmstate"
 	"skep/admin/engine/volumeapi"
-	"skep/admin/mounts"
 	"skep/admin/problems"
+	"skep/appliance/features"
 	"skep/appliance/hostos"
 	"skep/appliance/imagehost"
 	leader "skep/appliance/manager/volumes"
 	"skep/appliance/nodeapi"
+	"skep/appliance/nodecheck"
 	"skep/appliance/status"
 	"skep/appliance/volumehost"
 	"skep/appliance/wire/volumerpc"
@@ -43,13 +43,14 @@ var withLogs = flag.Bool("logs", false, "print the logs of the nodes")
 // process is one run of a node. It is put together as in package appliance.
 type process struct {
 	*machine
-	ctx     context.Context
-	cancel  context.CancelFunc
-	work    sync.WaitGroup
-	logger  *slog.Logger
-	volumes *volumes.Store
-	host    *volumehost.Host
-	api     *engine.API
+	ctx      context.Context
+	cancel   context.CancelFunc
+	work     sync.WaitGroup
+	logger   *slog.Logger
+	volumes  *volumes.Store
+	host     *volumehost.Host
+	api      *engine.API
+	releases *features.Releases
 	// maintenance hands the volumes over at a shutdown.
 	maintenance *hostos.Maintenance
 	// clients serves the node's socket, and peers the connections of its manager.
@@ -73,8 +74,12 @@ func (m *machine) boot() {
 	for _, c := range m.all() {
 		c.adopt(p.volumes)
 	}
+	p.releases = &features.Releases{
+		Audit: func(admin.Record) error { return nil }, // the simulated API has no audit log either
+		Self:  http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { p.clients().ServeHTTP(w, r) }),
+	}
 	config := engine.Config{
-		Swarm: p, Volumes: p.volumes, NamedVolumes: p.namedVolumes, Connect: p.connect, Machine: p.facts, Reports: p.reports,
+		Swarm: p, Volumes: p.volumes, NamedVolumes: p.namedVolumes, Connect: p.connect, Examine: p.examine, Reports: p.reports,
 		VolumeBackups: func(ctx context.Context, node string, target []byte, volume string, isNew bool) ([]object.Backup, error) {
 			return volumerpc.NewClient(p.connect).Backups(ctx, node, volumerpc.Repository{Target: target, Volume: volume, New: isNew})
 		},
@@ -89,9 +94,7 @@ func (m *machine) boot() {
 		},
 		Containers: noContainers{}, Images: noImages{}, Networks: noNetworks{}, TaskLogs: noLogs{}, Host: hostFacts{m.name},
 		Events: eventlog.NewJournal(), Version: "simulated", Logger: p.logger,
-		ReadCompose: mounts.ReadObjects,
-		Audit:       func(admin.Record) error { return nil }, // the simulated API has no audit log either
-		Self:        http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { p.clients().ServeHTTP(w, r) }),
+		Features: []engine.Feature{p.releases, features.Volumes{}},
 	}
 	if m.w.images != nil {
 		m.w.images.plugInto(&config)
@@ -227,23 +230,17 @@ func (p *process) namedVolumes(_ context.Context, names []string) ([]string, err
 	return volumehost.NamedByServices(state.Snapshot().Services.All(), names), nil
 }
 
-func (p *process) facts() problems.Machine {
-	m := problems.Machine{Name: p.name, Disks: []problems.Disk{status.Disk(p.disk)}, Strays: p.volumes.Strays()}
-	from := p.volumes.Diverged()
-	for _, name := range slices.Sorted(maps.Keys(from)) {
-		m.Diverged = append(m.Diverged, problems.Diverged{Name: name, From: from[name], Path: p.volumes.Path(name), Replaced: p.volumes.Replaced(name)})
-	}
-	for _, l := range p.host.Losses() {
-		m.Losses = append(m.Losses, problems.Loss(l))
-	}
-	return m
+func (p *process) examine(f *problems.Facts) {
+	f.Self.Name = p.name
+	f.Own = slices.Concat(problems.OfDisks(*f, []problems.Disk{status.Disk(p.disk)}), nodecheck.Strays(p.volumes.Strays()), p.host.Problems(*f))
 }
 
 // reports returns the problems that the connected nodes find of themselves.
 func (p *process) reports(ctx context.Context) (all problems.Reports) {
 	for node, at := range p.connected() {
-		own := problems.Own(problems.Facts{Now: time.Now(), Info: at.Info(ctx), Machine: at.facts()})
-		all.Nodes = append(all.Nodes, problems.Report{NodeID: node, Problems: own})
+		f := problems.Facts{Now: time.Now(), Info: at.Info(ctx)}
+		at.examine(&f)
+		all.Nodes = append(all.Nodes, problems.Report{NodeID: node, Problems: problems.Own(f)})
 	}
 	return all
 }
