@@ -17,56 +17,56 @@ import (
 // newAPI connects the handlers of Docker's API to the parts of the node. Package admin may not import exec or net, so
 // it declares interfaces, and they are all filled in here.
 func (n *node) newAPI(added features.List) (*engine.API, error) {
-	ports := &openports.Survey{Name: n.machine.host.Name, Own: n.network.Own, Plane: n.network.Plane, Containers: n.workloads.containers}
+	ports := &openports.Survey{Name: n.machine.Host.Name, Own: n.network.Own, Plane: n.network.Plane, Containers: n.workloads.Containers}
 	return engine.New(engine.Config{
 		Features:         added.ForAPI(),
-		Swarm:            hostos.GuardSwarm(n.member.membership),
-		Backups:          n.member.membership,
-		Targets:          swarmbackup.Targets{Images: n.images.transfers},
-		Containers:       n.workloads.containers,
-		Builder:          n.workloads.builder,
-		Files:            n.workloads.containers,
-		Images:           n.images.pulls.ForUsers(n.images.store, n.images.transfers),
-		Volumes:          n.workloads.volumes,
-		NamedVolumes:     n.member.volumeUse().InServices,
-		VolumesElsewhere: n.member.volumeUse().Elsewhere,
-		VolumeBackups:    n.member.volumeBackups,
-		VolumePieces:     n.member.volumePieces,
-		DiscardPiece:     n.member.discardPiece,
-		PreparePiece:     n.member.preparePiece,
-		VolumeFiles:      &fileaccess.Files{Volumes: n.workloads.volumes},
+		Swarm:            hostos.GuardSwarm(n.member.Membership),
+		Backups:          n.member.Membership,
+		Targets:          swarmbackup.Targets{Images: n.images.Transfers},
+		Containers:       n.workloads.Containers,
+		Builder:          n.workloads.Builder,
+		Files:            n.workloads.Containers,
+		Images:           n.images.Pulls.ForUsers(n.images.Store, n.images.Transfers),
+		Volumes:          n.workloads.Volumes,
+		NamedVolumes:     n.member.VolumeUse().InServices,
+		VolumesElsewhere: n.member.VolumeUse().Elsewhere,
+		VolumeBackups:    n.member.VolumeBackups,
+		VolumePieces:     n.member.VolumePieces,
+		DiscardPiece:     n.member.DiscardPiece,
+		PreparePiece:     n.member.PreparePiece,
+		VolumeFiles:      &fileaccess.Files{Volumes: n.workloads.Volumes},
 		Networks:         n.network.Plane,
 		LocalNetworks:    n.network.Own,
 		Overlays:         n.network.Plane,
 		NetworksPrepared: n.network.Prepared.Load,
-		Examine:          n.diagnosis.examine,
-		Disks:            n.machine.disks.List,
-		Checks:           n.diagnosis.swarmChecks(),
-		Reports:          n.diagnosis.reports.All,
-		Memory:           &n.diagnosis.reports.Memory,
-		OwnKey:           func() seal.Secret { return n.member.keys.UnlockKey() },
+		Examine:          n.diagnosis.Examine,
+		Disks:            n.machine.Disks.List,
+		Checks:           n.diagnosis.SwarmChecks(),
+		Reports:          n.diagnosis.Reports.All,
+		Memory:           &n.diagnosis.Reports.Memory,
+		OwnKey:           func() seal.Secret { return n.member.Keys.UnlockKey() },
 		HoldStop:         n.stops.hold,
-		NeverOlder:       n.machine.nextBoot.Levels.NeverOlder(),
-		Readdress:        n.member.membership.Readdress,
+		NeverOlder:       n.machine.NextBoot.Levels.NeverOlder(),
+		Readdress:        n.member.Membership.Readdress,
 		ChooseHome:       scheduler.HomeFor,
 		Ports:            ports.List,
 		FacesInternet:    ports.FacesInternet,
-		Usages:           taskUsages(n.workloads.containers),
-		OS:               n.machine.os(),
+		Usages:           n.workloads.TaskUsages,
+		OS:               n.machine.OS(),
 		MachineRoutes:    n.partRoutes(),
-		DockerPaths:      n.workloads.dockerPaths(),
+		DockerPaths:      n.workloads.DockerPaths(),
 		Volatile:         hostos.InMemory,
 		TaskLogs:         n.newLogReader(),
-		KeptLogs:         n.workloads.keptLogs.Of,
-		Host:             n.machine.host,
+		KeptLogs:         n.workloads.KeptLogs.Of,
+		Host:             n.machine.Host,
 		Events:           n.journal,
-		Connect:          n.member.membership.Connect,
-		Trust:            n.images.checkTrust,
-		ResolveImage:     n.images.transfers.Resolve,
-		CheckDeparture:   func(ctx context.Context, id string) error { return n.images.client().CheckDeparture(ctx, id) },
-		TaggedAt:         n.images.transfers.TaggedAt,
-		DeclaredVolumes:  n.images.transfers.DeclaredVolumes,
-		LocalExecOnly:    n.machine.cfg.Admin.LocalExecOnly,
+		Connect:          n.member.Membership.Connect,
+		Trust:            n.images.CheckTrust,
+		ResolveImage:     n.images.Transfers.Resolve,
+		CheckDeparture:   func(ctx context.Context, id string) error { return n.images.Client().CheckDeparture(ctx, id) },
+		TaggedAt:         n.images.Transfers.TaggedAt,
+		DeclaredVolumes:  n.images.Transfers.DeclaredVolumes,
+		LocalExecOnly:    n.machine.Config.Admin.LocalExecOnly,
 		Version:          Version,
 		Logger:           n.logger.With("part", "api"),
 	})
@@ -80,19 +80,19 @@ func (n *node) openAPI(ctx context.Context) (err error) {
 		return err
 	}
 	n.added = added.Work()
-	n.diagnosis.added = n.added.Problems
-	if n.audits.main, err = n.audits.open("audit", n.member.keys.Keyring()); err != nil {
+	n.diagnosis.Added = n.added.Problems
+	if n.audits.Main, err = n.audits.Open("audit", n.member.Keys.Keyring()); err != nil {
 		return err
 	}
 	mon := monitor{
-		Version: Version, Hostname: n.machine.host.Name(), Disks: n.machine.disks.List, Recorder: n.recorder, Logger: n.logger,
-		Membership: n.member.membership, Reporter: n.diagnosis.reporter, Containers: n.workloads.containers, Networks: n.network.Sample, Facts: n.api.Facts,
-		Proxy: n.network.Proxy.Traffic, Certificate: n.member.certificate,
+		Version: Version, Hostname: n.machine.Host.Name(), Disks: n.machine.Disks.List, Recorder: n.recorder, Logger: n.logger,
+		Membership: n.member.Membership, Reporter: n.diagnosis.Reporter, Containers: n.workloads.Containers, Networks: n.network.Sample, Facts: n.api.Facts,
+		Proxy: n.network.Proxy.Traffic, Certificate: n.member.Certificate,
 	}
 	mux, err := admin.NewMux(admin.MuxConfig{
 		Routes: n.routes(mon),
-		Audit:  n.audits.main,
-		Hosts:  n.machine.hosts(),
+		Audit:  n.audits.Main,
+		Hosts:  n.machine.Hosts(),
 		Logger: n.logger.With("part", "admin"),
 	})
 	if err != nil {
@@ -101,15 +101,15 @@ func (n *node) openAPI(ctx context.Context) (err error) {
 	if n.peers, err = n.newPeers(); err != nil {
 		return err
 	}
-	if n.machine.system != nil {
-		n.machine.system.SetNode(hostos.Node{Healthy: n.member.membership.Healthy, ID: n.member.membership.NodeID, Drain: n.workloads.maintenance.Begin})
+	if n.machine.System != nil {
+		n.machine.System.SetNode(hostos.Node{Healthy: n.member.Membership.Healthy, ID: n.member.Membership.NodeID, Drain: n.workloads.Maintenance.Begin})
 	}
 	handler, err := n.openPool(n.api.Versioned(mux))
 	if err != nil {
 		return err
 	}
-	n.member.unlocked.Store(true)
-	_ = n.configurer.Configure(ctx, n.machine.file.Config()) // a failure is shown as a problem: the API must come up to correct the file
+	n.member.Unlocked.Store(true)
+	_ = n.configurer.Configure(ctx, n.machine.File.Config()) // a failure is shown as a problem: the API must come up to correct the file
 	n.front.SetHandler(handler)
 	return n.front.Listen(ctx)
 }

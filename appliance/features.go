@@ -19,30 +19,42 @@ import (
 func (n *node) listFeatures() features.List {
 	return features.List{
 		&features.Proxy{Host: n.network.Proxy},
-		&features.Releases{Self: n.front, Audit: func(r admin.Record) error { return n.audits.main.Append(r) }},
+		&features.Releases{Self: n.front, Audit: func(r admin.Record) error { return n.audits.Main.Append(r) }},
 		features.Volumes{
-			Host: n.workloads.volumeHost, Nodes: n.member.volumeClient(), Use: n.member.volumeUse(),
-			Listen: lease.OnPort(gossip.Port, tunnelOf(n.machine.dir)),
+			Host: n.workloads.VolumeHost, Nodes: n.member.VolumeClient(), Use: n.member.VolumeUse(),
+			Listen: lease.OnPort(gossip.Port, n.machine.Tunnel()),
 		},
 		n.history,
 	}
 }
 
+// newHistory connects the parts that have events before the history is open.
+func (n *node) newHistory() *features.History {
+	h := features.NewHistory(n.logger.With("part", "history"))
+	exited := h.Exited
+	if !n.machine.Config.KeepsHistory() {
+		exited = nil
+	}
+	n.workloads.Observe(h.Observe, exited)
+	n.machine.Room.OnDelete = h.Events().Deleted
+	return h
+}
+
 // openHistory connects the history to the parts that it observes.
 func (n *node) openHistory(context.Context) error {
-	m := n.member.membership
+	m := n.member.Membership
 	n.history.Open(timeline.Config{
-		Dir: n.machine.dir.Join("usage-history"), RunDir: n.machine.dir.Join("run"), Keys: n.member.keys.Keyring(), Disabled: !n.machine.cfg.KeepsHistory(),
-		Version: Version, Name: n.machine.host.Name, MemoryLimit: n.workloads.memoryLimit, Facts: n.timelineFacts,
+		Dir: n.machine.Dir.Join("usage-history"), RunDir: n.machine.Dir.Join("run"), Keys: n.member.Keys.Keyring(), Disabled: !n.machine.Config.KeepsHistory(),
+		Version: Version, Name: n.machine.Host.Name, MemoryLimit: n.workloads.MemoryLimit, Facts: n.timelineFacts,
 	}, usage.Sources{
-		Containers: n.workloads.containers.Usages, Disks: n.machine.disks.List, Proxy: n.network.Proxy.Stats, IsOwnLink: n.machine.links.hides,
-	}, gather.Swarm{Replica: m.Replica, ID: m.NodeID, Name: n.machine.host.Name, Client: remote.NewClient(m, m.Connect)})
+		Containers: n.workloads.Containers.Usages, Disks: n.machine.Disks.List, Proxy: n.network.Proxy.Stats, IsOwnLink: n.machine.Links.Owns,
+	}, gather.Swarm{Replica: m.Replica, ID: m.NodeID, Name: n.machine.Host.Name, Client: remote.NewClient(m, m.Connect)})
 	return nil
 }
 
 func (n *node) timelineFacts(ctx context.Context) (problems.Facts, *store.Snapshot) {
-	before := n.member.membership.Stats()
-	f := n.api.Facts(ctx, n.member.membership.Info(ctx))
+	before := n.member.Membership.Stats()
+	f := n.api.Facts(ctx, n.member.Membership.Info(ctx))
 	if before == nil || before.Raft == nil || !f.Info.ControlAvailable {
 		return f, nil
 	}

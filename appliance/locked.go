@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"os"
 	"strings"
 	"sync"
 
@@ -21,7 +20,6 @@ import (
 	"skep/appliance/keystore"
 	"skep/appliance/membership"
 	"skep/appliance/parts"
-	"skep/exec/containers/record"
 	"skep/pki/identity"
 	"skep/pki/seal"
 	"skep/store/errkind"
@@ -35,19 +33,19 @@ import (
 // listeners stay open and existing containers keep running throughout. why is the error from opening the keystore.
 func (n *node) runLocked(ctx context.Context, why error) error {
 	// The membership does not exist until the node is unlocked, so it has to be looked up late.
-	settled := func() <-chan struct{} { return n.member.membership.Settled() }
-	l := keystore.NewLock(n.machine.dir.Path(), n.machine.leaveWithoutKey, settled, n.logger.With("part", "lock"))
+	settled := func() <-chan struct{} { return n.member.Membership.Settled() }
+	l := keystore.NewLock(n.machine.Dir.Path(), n.machine.LeaveWithoutKey, settled, n.logger.With("part", "lock"))
 	hint := keystore.Hint(why)
 	if err := n.openLockedAPI(ctx, l, hint); err != nil {
 		return fmt.Errorf("admin API: %w", err)
 	}
 	// The keeper is a small separate process that tells the managers that this node's containers are still running.
-	if err := n.newKeeperLink().StartAlone(); err != nil {
+	if err := n.network.NewKeeperLink().StartAlone(); err != nil {
 		n.logger.WarnContext(ctx, "could not start the keeper process; the managers will consider this locked node down", "err", err)
 	}
 	n.logger.WarnContext(ctx, "the swarm is locked: unlock it with 'docker swarm unlock'", "hint", hint)
 	return parts.Run(ctx, append(n.lockedLoops(), parts.NewLoop("node", func(ctx context.Context) error {
-		if n.member.keys = n.awaitUnlock(ctx, l); n.member.keys == nil {
+		if n.member.Keys = n.awaitUnlock(ctx, l); n.member.Keys == nil {
 			return nil
 		}
 		if err := n.openUnlocked(ctx); err != nil {
@@ -64,7 +62,7 @@ func (n *node) awaitUnlock(ctx context.Context, l *keystore.Lock) *identity.Keys
 	defer serving.Wait()
 	locked, cancel := context.WithCancel(ctx)
 	defer cancel()
-	serving.Go(func() { membership.ServeUnready(locked, n.machine.dir.Path()) })
+	serving.Go(func() { membership.ServeUnready(locked, n.machine.Dir.Path()) })
 	select {
 	case <-ctx.Done():
 		return nil
@@ -77,21 +75,21 @@ func (n *node) awaitUnlock(ctx context.Context, l *keystore.Lock) *identity.Keys
 // one are in the locked keystore.
 func (n *node) openLockedAPI(ctx context.Context, l *keystore.Lock, hint string) (err error) {
 	logger := n.logger.With("part", "lock")
-	observed := monitor{Version: Version, Hostname: n.machine.host.Name(), Disks: n.machine.disks.List, Recorder: n.recorder}
-	if n.audits.locked, err = n.audits.open("audit-locked", n.machine.preUnlock.Keyring()); err != nil {
+	observed := monitor{Version: Version, Hostname: n.machine.Host.Name(), Disks: n.machine.Disks.List, Recorder: n.recorder}
+	if n.audits.Locked, err = n.audits.Open("audit-locked", n.machine.PreUnlock.Keyring()); err != nil {
 		return err
 	}
 	api := engine.NewLocked(engine.LockedConfig{
-		Host: n.machine.host, State: l.State, Unlock: l.Unlock, TryKey: l.TryKey, Leave: l.Leave, OS: n.machine.os(), MachineRoutes: n.machineRoutes(),
-		Hint: hint, Warnings: n.machine.flaws.Warnings, Version: Version, Logger: logger,
+		Host: n.machine.Host, State: l.State, Unlock: l.Unlock, TryKey: l.TryKey, Leave: l.Leave, OS: n.machine.OS(), MachineRoutes: n.machineRoutes(),
+		Hint: hint, Warnings: n.machine.Flaws.Warnings, Version: Version, Logger: logger,
 	})
 	mux, err := admin.NewMux(admin.MuxConfig{
 		Routes: append(append(api.Routes(), dashboard.Routes()...), observed.LockedMetrics(l.State, logger), admin.Health(func() error {
 			return errors.New(strings.TrimSpace("the swarm is locked: unlock it with 'docker swarm unlock' " + hint))
 		})),
 		Other:  api.Refuse,
-		Audit:  n.audits.locked,
-		Hosts:  n.machine.hosts(),
+		Audit:  n.audits.Locked,
+		Hosts:  n.machine.Hosts(),
 		Logger: logger,
 	})
 	if err != nil {
@@ -101,38 +99,21 @@ func (n *node) openLockedAPI(ctx context.Context, l *keystore.Lock, hint string)
 	return n.front.Listen(ctx)
 }
 
-// leaveWithoutKey takes a locked node out of its swarm when the unlock key is lost. It deletes the files that cannot
-// be decrypted without that key, and so are useless: the swarm's state, the audit log and the containers'
-// configurations. The engine later removes those containers, including standalone ones. It returns a new, empty
-// keystore.
-func (m *machine) leaveWithoutKey() (*identity.Keystore, error) {
-	m.logger.Warn("leaving the locked swarm without the unlock key")
-	if err := record.Discard(m.dir.Join("containers")); err != nil {
-		return nil, err
-	}
-	for _, name := range []string{"raft", "tasks", "networks", "audit"} {
-		if err := os.RemoveAll(m.dir.Join(name)); err != nil {
-			return nil, err
-		}
-	}
-	return identity.Abandon(m.dir.Path())
-}
-
 // runWithLockedDisk runs a node of the OS image whose encrypted data partition is waiting for its key. The data
 // directory is in memory, and the API serves only the routes about the machine. Once the init process has the key, it
 // stops this node and starts a new one on the real partition.
 func (n *node) runWithLockedDisk(ctx context.Context) (err error) {
 	refusal := errkind.Errorf(errdefs.ErrUnavailable, "the data partition of this machine is locked: unlock it with 'skep os unlock'")
-	if n.audits.locked, err = n.audits.open("audit-locked", n.machine.preUnlock.Keyring()); err != nil {
+	if n.audits.Locked, err = n.audits.Open("audit-locked", n.machine.PreUnlock.Keyring()); err != nil {
 		return err
 	}
 	// "skep status" still works, with the problems of the node file ("flaws") and of the machine.
 	list := api.Route{Pattern: "GET /skep/problems", Role: admin.Viewer, Handle: func(w http.ResponseWriter, _ *http.Request) error {
-		return api.Reply(w, append([]problems.Problem{}, append(n.machine.flaws.Problems(), hostos.Problems()...)...))
+		return api.Reply(w, append([]problems.Problem{}, append(n.machine.Flaws.Problems(), hostos.Problems()...)...))
 	}}
 	api := engine.NewLocked(engine.LockedConfig{
-		Host: n.machine.host, OS: n.machine.os(), MachineRoutes: append(n.machineRoutes(), list), Version: Version, Logger: n.logger,
-		Instead: refusal.Error(), Warnings: n.machine.flaws.Warnings,
+		Host: n.machine.Host, OS: n.machine.OS(), MachineRoutes: append(n.machineRoutes(), list), Version: Version, Logger: n.logger,
+		Instead: refusal.Error(), Warnings: n.machine.Flaws.Warnings,
 		State:  func() swarm.LocalNodeState { return swarm.LocalNodeStateLocked },
 		Unlock: func(context.Context, seal.Secret) error { return refusal },
 		TryKey: func(context.Context, seal.Secret) (bool, error) { return true, refusal },
@@ -140,7 +121,7 @@ func (n *node) runWithLockedDisk(ctx context.Context) (err error) {
 	})
 	mux, err := admin.NewMux(admin.MuxConfig{
 		Routes: append(api.Routes(), admin.Health(func() error { return refusal })),
-		Other:  api.Refuse, Audit: n.audits.locked, Hosts: n.machine.hosts(), Logger: n.logger,
+		Other:  api.Refuse, Audit: n.audits.Locked, Hosts: n.machine.Hosts(), Logger: n.logger,
 	})
 	if err != nil {
 		return err
@@ -155,8 +136,8 @@ func (n *node) runWithLockedDisk(ctx context.Context) (err error) {
 // prepareRestart is called with the error that stopped the node. It returns [nodefile.ErrRestart] if the process
 // should start again, for example to retry with the previous node file. Otherwise it returns err.
 func (n *node) prepareRestart(err error) error {
-	if n.machine.dir == nil { // the directory is not ours: another node may be using it
+	if n.machine.Dir == nil { // the directory is not ours: another node may be using it
 		return err
 	}
-	return n.machine.file.Failed(err)
+	return n.machine.File.Failed(err)
 }

@@ -18,33 +18,33 @@ import (
 // can write to the mount point of a disk that is gone.
 func (n *node) openNextBoot(ctx context.Context) error {
 	for _, d := range hostos.Findings().Disks {
-		n.machine.disks.Further = append(n.machine.disks.Further, d.MountPoint())
+		n.machine.Disks.Further = append(n.machine.Disks.Further, d.MountPoint())
 	}
-	n.machine.disks.Expected = status.OpenExpected(n.machine.dir.Join("os", "mounts"), n.machine.dir.Path(), n.machine.disks.Further, nextboot.Listed)
-	hasKeys, err := identity.Exists(n.machine.dir.Path())
-	n.machine.nextBoot = &nextboot.Checker{
-		Started: n.machine.cfg, Stored: n.machine.file.Stored, IsUnit: n.machine.shutdown.UnderSystemd(), Disks: n.machine.disks.Expected,
-		Levels: nextboot.OpenLevels(n.machine.dir.Join("os", "levels"), !hasKeys && err == nil),
+	n.machine.Disks.Expected = status.OpenExpected(n.machine.Dir.Join("os", "mounts"), n.machine.Dir.Path(), n.machine.Disks.Further, nextboot.Listed)
+	hasKeys, err := identity.Exists(n.machine.Dir.Path())
+	n.machine.NextBoot = &nextboot.Checker{
+		Started: n.machine.Config, Stored: n.machine.File.Stored, IsUnit: n.machine.Shutdown.UnderSystemd(), Disks: n.machine.Disks.Expected,
+		Levels: nextboot.OpenLevels(n.machine.Dir.Join("os", "levels"), !hasKeys && err == nil),
 		Node:   func() nextboot.Node { return n.bootFacts(ctx) },
 	}
 	if upgrade.OnImage() {
-		n.machine.nextBoot.Image = hostos.Findings
+		n.machine.NextBoot.Image = hostos.Findings
 	}
 	return nil
 }
 
 func (n *node) bootFacts(ctx context.Context) nextboot.Node {
-	levels := n.machine.nextBoot.Levels
-	facts := nextboot.Node{Locks: true, AdmitsUsers: len(n.front.forUsers()) > 0}
-	if n.member.unlocked.Load() {
-		keys := n.member.keys.State()
+	levels := n.machine.NextBoot.Levels
+	facts := nextboot.Node{Locks: true, AdmitsUsers: len(n.front.ForUsers()) > 0}
+	if n.member.Unlocked.Load() {
+		keys := n.member.Keys.State()
 		facts.Locks = keys.Locked
 		if keys.RaftID == "" {
 			levels.SetSwarm(0)
-		} else if s, err := n.member.membership.Replica(); err == nil {
+		} else if s, err := n.member.Membership.Replica(); err == nil {
 			levels.SetSwarm(max(s.Cluster().Level(), levels.Swarm())) // a replica that starts passes through earlier levels
 		}
-		facts.HasVolumes = n.machine.system != nil && hasNamedVolume(ctx, n.workloads.volumes)
+		facts.HasVolumes = n.machine.System != nil && hasNamedVolume(ctx, n.workloads.Volumes)
 	}
 	facts.SwarmLevel = levels.Swarm()
 	return facts

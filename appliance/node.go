@@ -6,24 +6,30 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"net"
 	"net/http"
+	"slices"
 	"time"
 
-	"github.com/moby/moby/api/types/events"
-
-	"skep/admin"
 	"skep/admin/config"
 	"skep/admin/engine"
 	"skep/admin/engine/eventlog"
 	"skep/admin/exporter"
+	"skep/appliance/boot/initctl"
+	"skep/appliance/boot/upgrade"
 	"skep/appliance/features"
 	"skep/appliance/hostos"
 	"skep/appliance/keystore"
-	"skep/appliance/nodefile"
 	"skep/appliance/parts"
+	"skep/appliance/parts/access"
+	"skep/appliance/parts/configure"
+	"skep/appliance/parts/diagnosis"
+	"skep/appliance/parts/front"
+	"skep/appliance/parts/imagestore"
+	"skep/appliance/parts/machine"
+	"skep/appliance/parts/member"
+	"skep/appliance/parts/network"
+	"skep/appliance/parts/workloads"
 	"skep/appliance/pool"
-	"skep/exec/room"
 	"skep/pki/identity"
 	"skep/pki/seal"
 )
@@ -42,16 +48,16 @@ type node struct {
 	journal  *eventlog.Journal
 	recorder *exporter.Recorder
 
-	machine    *machine   // the data directory, the node file and the host
-	member     *member    // the keystore and the swarm membership
-	front      *front     // the listeners of the admin API
-	admission  *admission // which users may call the API
-	audits     *auditLogs
-	network    *netStack
-	images     *imageParts
-	workloads  *workloads  // containers, tasks, volumes and builds
-	diagnosis  *diagnosis  // finds the problems that "skep status" shows
-	configurer *configurer // applies changes of the node file
+	machine    *machine.Machine  // the data directory, the node file and the host
+	member     *member.Member    // the keystore and the swarm membership
+	front      *front.Front      // the listeners of the admin API
+	admission  *access.Admission // which users may call the API
+	audits     *access.AuditLogs
+	network    *network.Network
+	images     *imagestore.Images
+	workloads  *workloads.Workloads  // containers, tasks, volumes and builds
+	diagnosis  *diagnosis.Diagnosis  // finds the problems that "skep status" shows
+	configurer *configure.Configurer // applies changes of the node file
 	history    *features.History
 	// added is the work of the features.
 	added features.Work
@@ -69,38 +75,26 @@ type node struct {
 	fatal chan error
 }
 
-// newNode creates a node and wires its parts together. Nothing is opened yet.
+// newNode lists the parts of a node, each after those that it depends on. Nothing is opened yet.
 func newNode(cfg *config.Config, logs io.Writer) *node {
-	level := levelOf(cfg)
+	level := configure.LevelOf(cfg)
 	logger := newLogger(cfg, level, logs)
-	m := &machine{cfg: cfg, room: room.NewOwner(logger.With("part", "room")), logger: logger}
-	n := &node{
-		machine: m, member: new(member), network: new(netStack), audits: &auditLogs{machine: m},
-		logger: logger, journal: eventlog.NewJournal(), recorder: exporter.NewRecorder(), fatal: make(chan error, 1),
-		stops: newStopHolds(),
-	}
-	m.flaws = nodefile.Flaws{Unused: func() string { return m.file.Problem() }, Logger: logger}
-	m.links = machineLinks{network: n.network, unlocked: &n.member.unlocked, logger: logger}
-	n.front = &front{Config: &cfg.Admin, Flaws: &m.flaws, Identity: n.apiIdentity, Logger: logger.With("part", "admin")}
-	n.front.tcp.opened = make(chan net.Listener, 1)
-	n.admission = &admission{machine: m, member: n.member, front: n.front, logger: logger}
-	n.images = &imageParts{machine: m, member: n.member, journal: n.journal, logger: logger.With("part", "images")}
-	n.workloads = &workloads{machine: m, member: n.member, network: n.network, images: n.images, journal: n.journal, logger: logger}
-	n.history = features.NewHistory(logger.With("part", "history"))
-	if cfg.KeepsHistory() {
-		n.workloads.exited = n.history.Exited
-	}
-	m.room.OnDelete = n.history.Events().Deleted
-	n.workloads.publish = func(e events.Message) {
-		n.journal.Publish(e)
-		n.history.Observe(e)
-	}
-	n.images.inUse = n.workloads.usersOf
-	n.diagnosis = &diagnosis{
-		machine: m, member: n.member, front: n.front, admission: n.admission, audits: n.audits,
-		network: n.network, images: n.images, workloads: n.workloads, logger: logger,
-	}
-	n.configurer = &configurer{machine: m, member: n.member, front: n.front, admission: n.admission, images: n.images, level: level, logger: logger}
+	n := &node{logger: logger, journal: eventlog.NewJournal(), recorder: exporter.NewRecorder(), fatal: make(chan error, 1), stops: newStopHolds()}
+
+	n.machine = machine.New(cfg, machine.Build{Version: Version, Commit: Commit, UpdateKey: UpdateKey}, logger)
+	n.member = new(member.Member)
+	n.front = front.New(n.machine, n.member, logger)
+	n.admission = access.NewAdmission(n.machine, n.member, n.front, logger)
+	n.audits = access.NewAuditLogs(n.machine)
+	n.network = network.New(n.machine, n.member, n.journal, logger)
+	n.images = imagestore.New(n.machine, n.member, n.journal, logger)
+	n.workloads = workloads.New(n.machine, n.member, n.network, n.images, n.journal, logger)
+	n.configurer = configure.New(n.machine, n.member, n.front, n.admission, n.images, level)
+	n.diagnosis = diagnosis.New(diagnosis.Subjects{
+		Machine: n.machine, Member: n.member, Front: n.front, Admission: n.admission, Audits: n.audits,
+		Network: n.network, Images: n.images, Workloads: n.workloads,
+	}, logger)
+	n.history = n.newHistory()
 	return n
 }
 
@@ -108,7 +102,7 @@ func newNode(cfg *config.Config, logs io.Writer) *node {
 // afterwards. It returns [nodefile.ErrRestart] if the process must be restarted.
 func (n *node) runAndClose(ctx context.Context) error {
 	// If the machine shuts down, the node keeps running until it has handed its volumes over to other nodes.
-	ctx, cancel := n.machine.shutdown.Outlast(ctx)
+	ctx, cancel := n.machine.Shutdown.Outlast(ctx)
 	defer cancel()
 	ctx, cancelHeld := n.stops.outlast(ctx)
 	defer cancelHeld()
@@ -118,16 +112,16 @@ func (n *node) runAndClose(ctx context.Context) error {
 		if ctx.Err() == nil {
 			err = n.prepareRestart(err)
 		} else {
-			n.machine.announceStop(ctx)
+			n.machine.AnnounceStop(ctx)
 		}
 		n.close()
 		ended <- err
 	}()
 	select {
 	case err := <-ended:
-		return n.machine.addRemedy(err)
+		return n.machine.AddRemedy(err)
 	case err := <-n.fatal:
-		return n.machine.addRemedy(err)
+		return n.machine.AddRemedy(err)
 	}
 }
 
@@ -136,9 +130,9 @@ func (n *node) runAndClose(ctx context.Context) error {
 func (n *node) boot(ctx context.Context) error {
 	err := n.openLocked(ctx)
 	// Apply the node file even if the keystore did not open, because a locked node needs its settings too.
-	if n.admission.access != nil {
-		n.configurer.configureProcess(ctx)
-		_ = n.configurer.Configure(ctx, n.machine.file.Config()) // Configure reports failures as problems
+	if n.admission.Access != nil {
+		n.configurer.ConfigureProcess(ctx)
+		_ = n.configurer.Configure(ctx, n.machine.File.Config()) // Configure reports failures as problems
 	}
 	if err == nil && hostos.Findings().Locked {
 		return n.runWithLockedDisk(ctx)
@@ -165,11 +159,11 @@ type step struct {
 // [identity.ErrLocked] if the keystore needs the unlock key.
 func (n *node) openLocked(ctx context.Context) error {
 	return n.open(ctx, []step{
-		{"data directory", n.machine.openDir},
-		{"pre-unlock identity", n.machine.openPreUnlock}, // the API's TLS certificate
+		{"data directory", n.machine.OpenDir},
+		{"pre-unlock identity", n.machine.OpenPreUnlock}, // the API's TLS certificate
 		{"next boot", n.openNextBoot},                    // what the node remembers of earlier boots
-		{"system", n.machine.openSystem},                 // only on the OS image
-		{"users", n.admission.open},
+		{"system", n.machine.OpenSystem},                 // only on the OS image
+		{"users", n.admission.Open},
 		{"keystore", n.openKeys},
 	})
 }
@@ -178,14 +172,14 @@ func (n *node) openLocked(ctx context.Context) error {
 func (n *node) openRuntime(ctx context.Context) error {
 	return n.open(ctx, []step{
 		{"swarm", n.openMembership},
-		{"runtime program", n.workloads.install}, // the binary that starts containers
-		{"kernel", n.prepareKernel},
+		{"runtime program", n.workloads.Install}, // the binary that starts containers
+		{"kernel", n.network.Prepare},
 		{"network", n.network.Open},
-		{"images", n.images.open},
-		{"images", n.workloads.openVolumes},
-		{"containers", n.workloads.openContainers},
-		{"builder", n.workloads.openBuilder},
-		{"room", n.workloads.openRoom}, // registers the data that may be deleted to free disk space
+		{"images", n.images.Open},
+		{"images", n.workloads.OpenVolumes},
+		{"containers", n.workloads.OpenContainers},
+		{"builder", n.workloads.OpenBuilder},
+		{"room", n.workloads.OpenRoom}, // registers the data that may be deleted to free disk space
 	})
 }
 
@@ -199,9 +193,7 @@ func (n *node) openUnlocked(ctx context.Context) error {
 		{"gossip", n.network.OpenGossip},
 		{"history", n.openHistory},
 		{"admin API", n.openAPI},
-		{"mounted sockets", func(ctx context.Context) error {
-			return remountSockets(ctx, n.workloads.containers, n.machine.cfg.Admin, n.logger)
-		}},
+		{"mounted sockets", n.workloads.RemountSockets},
 	})
 }
 
@@ -218,48 +210,24 @@ func (n *node) open(ctx context.Context, steps []step) error {
 
 // lockedLoops returns the loops that always run, even while the node is locked.
 func (n *node) lockedLoops() []parts.Loop {
-	return []parts.Loop{parts.NewLoop("admin API", n.serve), parts.NewLoop("system", n.machine.runOSImageParts), parts.NewLoop("node file", n.machine.file.Run), parts.NewLoop("disks", n.diagnosis.watchDisks)}
+	return []parts.Loop{parts.NewLoop("admin API", n.serve), parts.NewLoop("system", n.machine.RunOSImageParts), parts.NewLoop("node file", n.machine.File.Run), parts.NewLoop("disks", n.diagnosis.WatchDisks)}
 }
 
 // loops returns those that run only once the node is unlocked and fully open.
 func (n *node) loops() []parts.Loop {
-	return append([]parts.Loop{
-		parts.NewLoop("networks", n.network.Own.Run),
-		parts.NewLoop("names", n.network.Names.Run),      // DNS for containers
-		parts.NewLoop("data plane", n.network.Plane.Run), // the swarm's networks
-		// Restores the nftables rules if another program deletes them.
-		parts.NewLoop("packet filter", func(ctx context.Context) error { return n.network.Own.WatchFlushes(ctx, n.network.Plane.Flushed) }),
-		parts.NewLoop("tunnel", n.network.Tunnel.Run), // WireGuard
-		parts.NewLoop("floating addresses", n.network.Floating.Run),
-		// Finds the nodes whose tasks cannot be reached from here.
-		parts.NewLoop("reach", func(ctx context.Context) error { return n.network.Plane.WatchReach(ctx, n.member.refreshDescription) }),
-		parts.NewLoop("suspects", n.network.Suspects.Run), // tells the data plane which nodes are lost
-		parts.NewLoop("keeper", n.network.Keeper.Run),     // the helper process that outlives this one
-		parts.NewLoop("containers", n.workloads.containers.Run),
-		parts.NewLoop("runtime program", n.workloads.installEarly),
-		parts.NewLoop("builder", n.workloads.builder.Run),
-		parts.NewLoop("logs of ended tasks", n.workloads.keptLogs.Run),
-		parts.NewLoop("standalone", n.workloads.standalone.Run),
-		parts.NewLoop("swarm", func(ctx context.Context) error { return n.member.membership.Run(ctx, n.membershipParts()) }),
-		parts.NewLoop("gossip", n.network.Gossip.Run),
-		parts.NewLoop("preload", n.images.preload),    // loads the images that the node file names
-		parts.NewLoop("room", n.machine.room.Run),     // frees disk space
-		parts.NewLoop("growth", n.machine.growth.Run), // predicts when the disks will be full
-		// Compares this node's clock with the managers'.
-		parts.NewLoop("clocks", func(ctx context.Context) error { return n.diagnosis.clocks.Run(ctx, n.member.membership) }),
-		parts.NewLoop("reports", n.diagnosis.reporter.Run), // sends the node's problems to the leader
-		parts.NewLoop("users", n.admission.access.Run),
-		parts.NewLoop("starts of problems", n.diagnosis.startsFile().Run), // saves when each problem began
-		parts.NewLoop("maintenance", n.workloads.endMaintenance),          // undoes the drain from before a reboot
-	}, n.added.Loops...)
+	return slices.Concat(n.machine.Loops(), n.network.Loops(), n.workloads.Loops(), n.diagnosis.Loops(), n.added.Loops, []parts.Loop{
+		parts.NewLoop("swarm", func(ctx context.Context) error { return n.member.Membership.Run(ctx, n.membershipParts()) }),
+		parts.NewLoop("preload", n.images.Preload),
+		parts.NewLoop("users", n.admission.Access.Run),
+	})
 }
 
 // openKeys opens the keystore, using the inherited unlock key if it is locked.
 func (n *node) openKeys(context.Context) (err error) {
-	if key := keystore.TakeOver(n.machine.dir.Join("run")); key != nil {
+	if key := keystore.TakeOver(n.machine.Dir.Join("run")); key != nil {
 		n.inheritedKey = key // left in a file by version 1.1 or older, when its binary was upgraded in place
 	}
-	n.member.keys, err = keystore.Open(n.machine.dir, n.machine.cfg, n.inheritedKey)
+	n.member.Keys, err = keystore.Open(n.machine.Dir, n.machine.Config, n.inheritedKey)
 	// The key has either worked or is wrong. After any other error it may still be right, so it is kept for the next
 	// process.
 	if err == nil || errors.Is(err, identity.ErrLocked) {
@@ -274,22 +242,39 @@ func (n *node) openKeys(context.Context) (err error) {
 // close closes the parts that are open. Startup may have failed at any step, so some may be nil.
 func (n *node) close() {
 	n.front.Close()
-	if n.workloads.volumeHost != nil {
-		n.workloads.volumeHost.Stop()
+	n.workloads.Close()
+	n.audits.Close()
+	n.machine.LogClose("networks", n.network.Close())
+	if n.member.Keys != nil {
+		n.machine.LogClose("keystore", n.member.Keys.Close())
 	}
-	for _, a := range []*admin.Audit{n.audits.main, n.audits.locked} {
-		if a != nil {
-			n.machine.logClose("audit", a.Close())
+	n.machine.Close()
+}
+
+// runUntilShutdown runs the parts of an unlocked node.
+//
+// On the OS image it also handles a shutdown of the machine. It first tells the swarm, so that other nodes take over
+// the tasks at once, and then stops the containers. The parts must keep running while the swarm is told, so they get
+// a context that is cancelled only after that.
+func (n *node) runUntilShutdown(ctx context.Context, loops []parts.Loop) error {
+	if !upgrade.OnImage() {
+		return parts.Run(ctx, loops)
+	}
+	inner, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	defer cancel()
+	stop := context.AfterFunc(ctx, func() {
+		if n.machine.Shutdown.Signalled() {
+			n.member.Membership.Farewell(inner)
 		}
+		cancel()
+	})
+	defer stop()
+	err := parts.Run(inner, loops)
+	if !n.machine.Shutdown.Signalled() {
+		return err // the machine stays up and the node is restarted, so the containers keep running
 	}
-	n.machine.logClose("networks", n.network.Close())
-	if n.member.keys != nil {
-		n.machine.logClose("keystore", n.member.keys.Close())
-	}
-	if n.machine.preUnlock != nil {
-		n.machine.logClose("pre-unlock identity", n.machine.preUnlock.Close())
-	}
-	if n.machine.dir != nil {
-		n.machine.logClose("data directory", n.machine.dir.Close())
-	}
+	// The extra seconds let the kernel clean up containers that had to be killed.
+	ending, done := context.WithTimeout(context.WithoutCancel(ctx), initctl.LongestGrace+5*time.Second)
+	defer done()
+	return errors.Join(err, n.workloads.Containers.Halt(ending, initctl.LongestGrace))
 }

@@ -22,17 +22,17 @@ import (
 // managers may use it, so callers are not authenticated here.
 func (n *node) serveManagers(ctx context.Context, conn net.Conn) error {
 	mux := http.NewServeMux()
-	mux.Handle(imagehost.SharePattern, imagehost.ShareHandler(n.member.membership.NodeID, n.images.store))
-	mux.Handle(volumerpc.Pattern, volumerpc.Handler(n.workloads.volumeHost))
-	mux.Handle(nodeapi.AddressPattern, n.diagnosis.addresses())
-	n.workloads.logs.Route(mux)
+	mux.Handle(imagehost.SharePattern, imagehost.ShareHandler(n.member.Membership.NodeID, n.images.Store))
+	mux.Handle(volumerpc.Pattern, volumerpc.Handler(n.workloads.VolumeHost))
+	mux.Handle(nodeapi.AddressPattern, n.diagnosis.Addresses())
+	n.workloads.Logs.Route(mux)
 	mux.Handle("/", n.peers)
 	return imagehost.ServeConn(ctx, conn, mux, n.logger)
 }
 
 // newPeers returns the part of the Engine API that managers may use on this node.
 func (n *node) newPeers() (http.Handler, error) {
-	mux, err := admin.NewMux(admin.MuxConfig{Routes: n.api.PeerRoutes(), Audit: n.audits.main, Logger: n.logger.With("part", "peers")})
+	mux, err := admin.NewMux(admin.MuxConfig{Routes: n.api.PeerRoutes(), Audit: n.audits.Main, Logger: n.logger.With("part", "peers")})
 	if err != nil {
 		return nil, err
 	}
@@ -45,10 +45,10 @@ func (n *node) newPeers() (http.Handler, error) {
 // newLogReader returns a reader of tasks' logs on all nodes.
 func (n *node) newLogReader() *logstream.Reader {
 	return logstream.NewReader(logstream.Config{
-		NodeID:    n.member.membership.NodeID,
-		Local:     n.workloads.tasks,
-		Connect:   n.member.membership.Connect,
-		Directory: swarmDirectory(n.member.membership.Replica),
+		NodeID:    n.member.Membership.NodeID,
+		Local:     n.workloads.Tasks,
+		Connect:   n.member.Membership.Connect,
+		Directory: swarmDirectory(n.member.Membership.Replica),
 	})
 }
 

@@ -23,8 +23,8 @@ func Reset(ctx context.Context, path string, logs io.Writer) error {
 	n := newNode(cfg, logs)
 	defer n.close()
 	err = n.openLocked(ctx)
-	if n.machine.host != nil && err != nil && !errors.Is(err, identity.ErrFormat) {
-		n.member.keys, err = n.machine.leaveWithoutKey() // nothing is left that needs the keys
+	if n.machine.Host != nil && err != nil && !errors.Is(err, identity.ErrFormat) {
+		n.member.Keys, err = n.machine.LeaveWithoutKey() // nothing is left that needs the keys
 	}
 	if err == nil {
 		err = n.openRuntime(ctx)
@@ -63,17 +63,17 @@ func halt(ctx context.Context, cfg *config.Config, logs io.Writer) error {
 	n := newNode(cfg, logs)
 	defer n.close()
 	err := n.openLocked(ctx)
-	if n.machine.dir != nil {
-		n.machine.announceEnd(ctx, func() {}) // the node's process may have been stopped before the shutdown began
+	if n.machine.Dir != nil {
+		n.machine.AnnounceEnd(ctx, func() {}) // the node's process may have been stopped before the shutdown began
 	}
 	switch {
 	case err == nil:
 		if err = n.openRuntime(ctx); err == nil {
-			err = n.workloads.containers.Halt(ctx, 0)
+			err = n.workloads.Containers.Halt(ctx, 0)
 		}
-	case n.machine.host != nil: // the keystore is locked, damaged or gone
-		err = n.open(ctx, []step{{"swarm", n.openMembership}, {"kernel", n.prepareKernel}, {"containers", func(ctx context.Context) error {
-			return containers.HaltSealed(ctx, containers.Config{RunDir: n.machine.dir.Join("run"), CgroupParent: n.machine.dir.Cgroup()})
+	case n.machine.Host != nil: // the keystore is locked, damaged or gone
+		err = n.open(ctx, []step{{"swarm", n.openMembership}, {"kernel", n.network.Prepare}, {"containers", func(ctx context.Context) error {
+			return containers.HaltSealed(ctx, containers.Config{RunDir: n.machine.Dir.Join("run"), CgroupParent: n.machine.Dir.Cgroup()})
 		}}, {"network", n.network.Open}})
 	}
 	if err != nil {

@@ -21,10 +21,10 @@ const restartInterval = 2 * time.Second
 
 // unlockKey returns the unlock key to pass to the next process, or nil if there is none.
 func (n *node) unlockKey() seal.Secret {
-	if n.member.keys == nil {
+	if n.member.Keys == nil {
 		return n.inheritedKey
 	}
-	return n.member.keys.UnlockKey()
+	return n.member.Keys.UnlockKey()
 }
 
 // exitToSupervisor prepares a restart on the OS image, where the init process restarts the node. It leaves key, which

@@ -35,24 +35,22 @@ func (n *node) routes(mon monitor) []admin.Route {
 func (n *node) partRoutes() []api.Route {
 	return slices.Concat(
 		n.machineRoutes(),
-		[]api.Route{n.audits.trimRoute(), n.machine.deletionsRoute()},
-		nodeapi.AddressRoutes(n.member.membership, n.member.membership.Connect, n.logger.With("part", "addresses")),
-		n.workloads.diskSurvey().Routes(),
-		n.workloads.migrateRoutes(),
+		[]api.Route{n.audits.TrimRoute(), n.machine.DeletionsRoute()},
+		nodeapi.AddressRoutes(n.member.Membership, n.member.Membership.Connect, n.logger.With("part", "addresses")),
+		n.workloads.DiskSurvey().Routes(),
+		n.workloads.MigrateRoutes(),
 		n.forecasts().Routes(),
-		nodeapi.RebalanceRoutes(n.member.membership, n.logger),
-		n.admission.revoked.Routes(n.member.membership, n.admission.access.Refresh),
-		n.admission.access.Routes(n.member.membership),
-		n.admission.users.Routes(n.member.membership),
-		n.notifier().Routes(n.member.membership),
+		nodeapi.RebalanceRoutes(n.member.Membership, n.logger),
+		n.admission.Routes(),
+		n.notifier().Routes(n.member.Membership),
 	)
 }
 
 func (n *node) forecasts() nodeapi.Forecasts {
 	const maxReply = 16 << 20
-	state := &swarmstate.State{Swarm: n.member.membership, Logger: n.logger}
+	state := &swarmstate.State{Swarm: n.member.Membership, Logger: n.logger}
 	return nodeapi.Forecasts{
-		State: state, Leading: n.member.membership.Leading, Index: n.images.index, Reports: n.diagnosis.reports.All,
+		State: state, Leading: n.member.Membership.Leading, Index: n.images.Index, Reports: n.diagnosis.Reports.All,
 		MissingPaths: func(ctx context.Context, s *store.Snapshot, services ...*object.Service) map[string][]string {
 			return (&volumeapi.Editor{State: state, Nodes: n.api.Nodes}).MissingPaths(ctx, s, services...) // n.api is set after the routes
 		},
@@ -65,15 +63,15 @@ func (n *node) forecasts() nodeapi.Forecasts {
 
 // machineRoutes returns the routes about this node that it also serves while it is locked.
 func (n *node) machineRoutes() []api.Route {
-	return append(append(n.machine.file.Routes(), hostos.Routes(func() { n.machine.room.Waive(n.machine.dir.Join("images")) })...), []api.Route{
+	return append(append(n.machine.File.Routes(), hostos.Routes(func() { n.machine.Room.Waive(n.machine.Dir.Join("images")) })...), []api.Route{
 		{Pattern: "GET /skep/os/disks", Role: admin.Viewer, Handle: func(w http.ResponseWriter, _ *http.Request) error {
 			return api.Reply(w, nodeapi.Disks(hostos.Findings().Disk))
 		}},
 		{Pattern: "POST /skep/os/disks/forget", Role: admin.Admin, Audited: true, Handle: func(_ http.ResponseWriter, r *http.Request) error {
-			return n.machine.disks.Expected.Forget(r.URL.Query().Get("mount"))
+			return n.machine.Disks.Expected.Forget(r.URL.Query().Get("mount"))
 		}},
 		{Pattern: "GET /skep/os/network", Role: admin.Viewer, Handle: func(w http.ResponseWriter, _ *http.Request) error {
-			network, err := nodeapi.Network(n.machine.links.hides)
+			network, err := nodeapi.Network(n.machine.Links.Owns)
 			if err != nil {
 				return err
 			}
@@ -87,9 +85,9 @@ func (n *node) machineRoutes() []api.Route {
 			return nodeapi.Report(r.Context(), w, n.front, upgrade.OnImage())
 		}},
 		{Pattern: "GET /skep/audit", Role: admin.Admin, Handle: func(w http.ResponseWriter, _ *http.Request) error {
-			all := []nodeapi.AuditLog{{Dir: n.machine.dir.Join("audit-locked"), Keys: n.machine.preUnlock.Keyring()}}
-			if n.member.unlocked.Load() {
-				all = append(all, nodeapi.AuditLog{Dir: n.machine.dir.Join("audit"), Keys: n.member.keys.Keyring()})
+			all := []nodeapi.AuditLog{{Dir: n.machine.Dir.Join("audit-locked"), Keys: n.machine.PreUnlock.Keyring()}}
+			if n.member.Unlocked.Load() {
+				all = append(all, nodeapi.AuditLog{Dir: n.machine.Dir.Join("audit"), Keys: n.member.Keys.Keyring()})
 			}
 			w.Header().Set("Content-Type", "application/x-ndjson")
 			return nodeapi.Audit(w, all...)

@@ -78,8 +78,8 @@ func TestRoutes_AreTheTableInReview(t *testing.T) {
 func nodeWithRoutes(t *testing.T) *node {
 	t.Helper()
 	n := newNode(&config.Config{}, io.Discard)
-	n.machine.dir, n.machine.host, n.diagnosis.reports = new(datadir.Dir), new(status.Host), new(status.Exchange)
-	n.machine.nextBoot = &nextboot.Checker{Levels: new(nextboot.Levels)}
+	n.machine.Dir, n.machine.Host, n.diagnosis.Reports = new(datadir.Dir), new(status.Host), new(status.Exchange)
+	n.machine.NextBoot = &nextboot.Checker{Levels: new(nextboot.Levels)}
 	var err error
 	if n.api, err = n.newAPI(n.listFeatures()); err != nil {
 		t.Fatal(err)

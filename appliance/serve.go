@@ -2,12 +2,11 @@ package appliance
 
 import (
 	"context"
-	"crypto/tls"
 	"net/http"
-	"time"
 
 	"github.com/coreos/go-systemd/v22/daemon"
 
+	"skep/appliance/parts/front"
 	"skep/appliance/pool"
 )
 
@@ -24,45 +23,25 @@ func (n *node) serve(ctx context.Context) error {
 	// A node file counts as good, and becomes the fallback for a later bad one, once the node has served a request
 	// with it. A locked node has not applied the whole file yet, so its requests do not count.
 	answered := func() {
-		if n.member.unlocked.Load() {
-			n.machine.file.Answered()
+		if n.member.Unlocked.Load() {
+			n.machine.File.Answered()
 		}
 	}
 	return n.front.Serve(ctx, answered)
-}
-
-// hosts returns the names by which clients may address the node over TCP: its host name, and admin.hosts from the
-// node file.
-func (m *machine) hosts() []string { return append([]string{m.host.Name()}, m.cfg.Admin.Hosts...) }
-
-// ownCertificate returns the self-signed certificate of the admin API, valid for all of the node's names and
-// addresses. The node stores and reuses it, because clients pin it.
-func (m *machine) ownCertificate() (tls.Certificate, error) {
-	hosts := append(m.hosts(), "localhost", "127.0.0.1")
-	links, err := m.links.list()
-	if err != nil {
-		return tls.Certificate{}, err
-	}
-	for _, l := range links {
-		for _, a := range l.Addrs {
-			hosts = append(hosts, a.String())
-		}
-	}
-	return m.preUnlock.Server(hosts, time.Now())
 }
 
 // openPool creates the pool, the API that presents the containers of all nodes as one Docker host. It adds the pool's
 // routes to the handler for managers, and returns api with the pool's routes for clients added.
 func (n *node) openPool(api http.Handler) (_ http.Handler, err error) {
 	n.pool, err = pool.New(pool.Config{
-		API: n.api, Audit: n.audits.main, Hosts: n.machine.hosts(),
-		Strategy: n.machine.cfg.Pool.Strategy, Exclude: n.machine.cfg.Pool.Exclude,
-		OldImage: n.images.pulls.NoteUnattended,
+		API: n.api, Audit: n.audits.Main, Hosts: n.machine.Hosts(),
+		Strategy: n.machine.Config.Pool.Strategy, Exclude: n.machine.Config.Pool.Exclude,
+		OldImage: n.images.Pulls.NoteUnattended,
 		Logger:   n.logger.With("part", "pool"),
 	})
 	if err != nil {
 		return nil, err
 	}
-	n.peers = withPool(n.peers, n.pool.ForManagers)
-	return withPool(api, n.pool.ForClients), nil
+	n.peers = front.WithPool(n.peers, n.pool.ForManagers)
+	return front.WithPool(api, n.pool.ForClients), nil
 }

@@ -75,7 +75,7 @@ func configureNode(ctx context.Context, path string, logs io.Writer) (*node, err
 	}
 	cfg := start.Config()
 	n := newNode(cfg, logs)
-	n.machine.file = nodefile.New(start, n.configurer, n.logger.With("part", "node file"))
+	n.machine.File = nodefile.New(start, n.configurer, n.logger.With("part", "node file"))
 	if start.Problem != "" {
 		n.logger.ErrorContext(ctx, "because of an error, the node file is not used", "reason", start.Problem)
 	}
@@ -83,7 +83,7 @@ func configureNode(ctx context.Context, path string, logs io.Writer) (*node, err
 	if err = hostos.Adapt(cfg); err != nil {
 		return nil, err
 	}
-	// Set the host name and the network before the node reads them. [configurer.Configure] repeats this call later,
+	// Set the host name and the network before the node reads them. [configure.Configurer.Configure] repeats this call later,
 	// and reports its error.
 	_ = hostos.Configure(ctx, cfg)
 	datadir.NoteStart(cfg.DataDir, path)
@@ -116,12 +116,6 @@ type restartError struct{}
 
 func (restartError) Error() string   { return "" }
 func (restartError) ExitStatus() int { return initctl.RestartStatus }
-
-func levelOf(c *config.Config) *slog.LevelVar {
-	level := new(slog.LevelVar)
-	_ = level.UnmarshalText([]byte(c.Log.Level)) // config.Parse has checked it
-	return level
-}
 
 // newLogger returns the node's logger. JSON logs are usually collected from many nodes, so each line names the node
 // in "instance", like the label of its metrics.

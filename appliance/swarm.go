@@ -8,13 +8,12 @@ import (
 	"skep/admin/problems"
 	"skep/appliance/agent"
 	"skep/appliance/hostos"
-	"skep/appliance/imagehost"
 	"skep/appliance/keystore"
 	"skep/appliance/manager"
 	"skep/appliance/membership"
 	"skep/appliance/nodeapi"
+	"skep/appliance/notify"
 	"skep/appliance/status"
-	"skep/appliance/users"
 	"skep/appliance/wire/control"
 	"skep/exec/tasks"
 	"skep/net/gossip"
@@ -31,50 +30,38 @@ import (
 
 // openMembership creates the membership and the parts that depend on it. The keystore must be open.
 func (n *node) openMembership(context.Context) error {
-	n.member.membership = membership.New(membership.Config{
-		File:   n.machine.cfg.Swarm,
-		Dir:    n.machine.dir.Path(),
-		Keys:   n.member.keys,
-		Links:  n.machine.links.list,
-		Hosts:  n.machine.cfg.Admin.Hosts,
-		Routed: func() []netip.Prefix { return n.machine.links.routing().Subnets },
+	n.member.Membership = membership.New(membership.Config{
+		File:   n.machine.Config.Swarm,
+		Dir:    n.machine.Dir.Path(),
+		Keys:   n.member.Keys,
+		Links:  n.machine.Links.List,
+		Hosts:  n.machine.Config.Admin.Hosts,
+		Routed: func() []netip.Prefix { return n.machine.Links.Routing().Subnets },
 		Fatal:  func(err error) { n.fatal <- err },
 		Logger: n.logger.With("part", "swarm"),
 
-		HasVolume:  n.workloads.hasVolume,
+		HasVolume:  n.workloads.HasVolume,
 		AwaitClock: hostos.AwaitClock,
 	})
-	// From now on, the swarm's users may call this node's API too.
-	n.admission.access.Attach(usersMembership{n.member.membership, n.member.keys})
-	// For "skep status", each node's reporter sends its problems to the leader, whose exchange collects them. The
-	// leader's reply includes UsersStamp, a digest of the users that the node should admit, so the node notices
-	// changes.
-	n.diagnosis.reporter = n.diagnosis.newReporter()
-	n.diagnosis.reports = &status.Exchange{
-		Membership: n.member.membership,
-		Facts:      func(ctx context.Context) problems.Facts { return n.api.SwarmFacts(n.member.membership.Info(ctx)) },
-		UsersStamp: users.Stamp,
-		Logger:     n.logger,
-	}
-	// Restore the times at which the current problems began, from before this process started.
-	n.diagnosis.startsFile().Load()
+	n.admission.Attach()
+	n.diagnosis.Open(func(ctx context.Context) problems.Facts { return n.api.SwarmFacts(n.member.Membership.Info(ctx)) })
 	// With "unlock: tpm" in the node file, this saves the autolock key so that the node can unlock itself after a
 	// reboot.
-	n.member.unlockKey = &keystore.KeySaver{Keys: n.member.keys, File: n.machine.file, Logger: n.logger}
+	n.member.UnlockKey = &keystore.KeySaver{Keys: n.member.Keys, File: n.machine.File, Logger: n.logger}
 	return nil
 }
 
 // membershipParts returns the callbacks through which the membership uses the rest of the node.
 func (n *node) membershipParts() membership.Parts {
 	return membership.Parts{
-		Executor:   executor{n.workloads.tasks}, // runs the tasks that are assigned to this node
+		Executor:   executor{n.workloads.Tasks}, // runs the tasks that are assigned to this node
 		DataPlane:  n.network.Plane,             // sets up their networks
 		TunnelKey:  n.network.Tunnel.PublicKey,  // the WireGuard key that other nodes need
 		Rerouted:   n.network.Plane.Refresh,     // called when routes to other nodes may have changed
-		Leaving:    n.workloads.leaveSwarm,      // disconnects standalone containers from swarm networks
-		Describe:   n.machine.describe,          // the node's description, for the managers
+		Leaving:    n.workloads.LeaveSwarm,      // disconnects standalone containers from swarm networks
+		Describe:   n.machine.Describe,          // the node's description, for the managers
 		Serve:      n.serveManagers,             // handles the managers' requests to this node
-		SendImages: sendImages(n.images.store),  // tells the leader which images this node has
+		SendImages: n.images.SendImages,         // tells the leader which images this node has
 		// Gossip receives the swarm's members and the gossip keys whenever they change.
 		Gossip:    func(m membership.Gossip) { n.network.Gossip.Set(gossipAs(m)) },
 		VersionOf: func(node string) string { return n.network.Gossip.VersionOf(node) },
@@ -84,14 +71,14 @@ func (n *node) membershipParts() membership.Parts {
 		// These are used only while this node is the leader.
 		Manager: manager.Config{
 			// The leader queries other nodes for their subnets, and indexes the lists of images that they send.
-			Subnets:        nodeapi.AddressClient(n.member.membership.Connect).Subnets,
-			ImageInventory: n.images.index.Set,
+			Subnets:        nodeapi.AddressClient(n.member.Membership.Connect).Subnets,
+			ImageInventory: n.images.Index.Set,
 			// Before the leader declares a node down, it asks over UDP whether the node's containers still run.
-			Ask:       presence.Asker{Port: gossip.Port, Tunnel: tunnelOf(n.machine.dir)}.Ask,
+			Ask:       presence.Asker{Port: gossip.Port, Tunnel: n.machine.Tunnel()}.Ask,
 			Scheduled: n.recorder.Scheduled, // metric: the duration of a scheduler run
 			Loops: append([]manager.Loop{
-				manager.OnStore("state backups", n.images.stateSaver().Run).ActingOutside(),
-				manager.OnStore("image copies", n.images.copier()), // keeps each service's image on two nodes
+				manager.OnStore("state backups", n.images.StateSaver().Run).ActingOutside(),
+				manager.OnStore("image copies", n.images.Copier()), // keeps each service's image on two nodes
 				// Replaces the containers of the pool. They are no tasks, so nothing would confine their mounts.
 				manager.OnStore("rescheduler", n.pool.Reschedule).ActingOutside(),
 			}, n.added.LeaderLoops...),
@@ -102,8 +89,8 @@ func (n *node) membershipParts() membership.Parts {
 		WithReplica: append([]func(context.Context, store.Proposer) error{
 			// Publish Docker events, count failed tasks for the metrics, track the nodes' load for the pool, note when
 			// problems begin, and notice when the swarm's format level starts to support users.
-			n.journal.Watch, n.recorder.Watch, n.pool.Run, n.diagnosis.reports.Watch, n.admission.access.Watch,
-			n.member.unlessRehearsal(n.notifier().Run), // sends alerts
+			n.journal.Watch, n.recorder.Watch, n.pool.Run, n.diagnosis.Reports.Watch, n.admission.Access.Watch,
+			n.member.UnlessRehearsal(n.notifier().Run), // sends alerts
 			// A user can accept a problem in "skep status" until its text changes. This adapts acceptances from an
 			// older version to the present version's texts.
 			func(ctx context.Context, _ store.Proposer) error { return n.api.UpdateAcceptedWording(ctx) },
@@ -115,24 +102,14 @@ func (n *node) membershipParts() membership.Parts {
 // or not it is in a swarm. Each must be re-encrypted before the old key is deleted.
 func (n *node) newKeyRotation() *keystore.Rotation {
 	return &keystore.Rotation{
-		Keys: n.member.keys,
+		Keys: n.member.Keys,
 		Parts: append([]membership.Sealed{
-			{Name: "containers", Reseal: n.workloads.containers.Reseal},
-			{Name: "audit", Reseal: func(ctx context.Context) error { return n.audits.main.Reseal(ctx) }},
+			{Name: "containers", Reseal: n.workloads.Containers.Reseal},
+			{Name: "audit", Reseal: func(ctx context.Context) error { return n.audits.Main.Reseal(ctx) }},
 		}, n.added.Sealed...),
-		Changed: n.member.unlockKey.Update,
+		Changed: n.member.UnlockKey.Update,
 		Logger:  n.logger.With("part", "keys"),
 	}
-}
-
-// endMaintenance tells the managers that the node is back. A node on the OS image or under systemd drains itself
-// before its machine reboots, and this undoes that drain.
-func (w *workloads) endMaintenance(ctx context.Context) error {
-	if w.machine.system == nil && !w.machine.shutdown.UnderSystemd() {
-		return nil
-	}
-	w.machine.shutdown.SetNode(w.maintenance)
-	return w.maintenance.End(ctx)
 }
 
 // executor adapts tasks.Executor to [agent.Executor].
@@ -150,25 +127,37 @@ func (e executor) Controller(a *object.Assignment) (agent.Controller, error) {
 // controlRoutes returns the routes that this node serves to other nodes while it is a manager, in addition to the
 // membership's own. They are on the control port, which is for requests between nodes.
 func (n *node) controlRoutes() []control.Route {
-	nodes := []control.Class{control.Worker, control.Manager}
-	relay := imagehost.NewRelay(imagehost.RelayConfig{
-		NodeID:    n.member.membership.NodeID,
-		Local:     n.images.store,
-		Leading:   n.member.membership.Leading,
-		Directory: n.images.index,
-		Connect:   n.member.membership.Connect,
-		From:      func(ctx context.Context) string { return control.Caller(ctx).ID },
-		Logger:    n.logger.With("part", "images"),
+	return slices.Concat(n.diagnosis.Reports.Routes(), n.images.ControlRoutes(), n.added.ControlRoutes, []control.Route{
+		status.RouteClock(),                     // this manager's time, to detect clock skew
+		n.admission.UsersRoute(),                // which users a node should admit
+		n.workloads.Maintenance.Route(),         // a node's drain before a reboot, and its end
+		n.workloads.Maintenance.HandOverRoute(), // which volumes a node must hand over before it shuts down
 	})
-	lookup := imagehost.Lookup(n.images.index, n.member.membership.Leading)
-	return slices.Concat(n.diagnosis.reports.Routes(), n.added.ControlRoutes, []control.Route{
-		{For: nodes, Pattern: imagehost.SharePattern, Handler: relay},          // relays an image from another node
-		{For: nodes, Pattern: "POST /lookup", Handler: control.Handle(lookup)}, // which nodes have an image
-		n.images.releases.NeedsRoute(),                                         // whether the swarm still needs an image
-		n.images.lastCopiesRoute(),                                             // which images would be lost with a node
-		status.RouteClock(),                                                    // this manager's time, to detect clock skew
-		usersRoute(n.member.membership),                                        // which users a node should admit
-		n.workloads.maintenance.Route(),                                        // a node's drain before a reboot, and its end
-		n.workloads.maintenance.HandOverRoute(),                                // which volumes a node must hand over before it shuts down
-	})
+}
+
+// notifier returns the part that posts the swarm's problems.
+func (n *node) notifier() *notify.Service {
+	return &notify.Service{
+		Name: n.machine.Host.Name,
+		Role: func() (leads, hasLeader bool) {
+			s := n.member.Membership.Stats()
+			if s == nil || s.Raft == nil {
+				return false, false
+			}
+			return s.Raft.Leading, s.Raft.HasLeader
+		},
+		Facts:  func(ctx context.Context) problems.Facts { return n.api.Facts(ctx, n.member.Membership.Info(ctx)) },
+		Logger: n.logger.With("part", "notify"),
+	}
+}
+
+// gossipAs converts the membership's list of nodes for the gossip.
+func gossipAs(m membership.Gossip) gossip.State {
+	s := gossip.State{Cluster: m.Cluster, NodeID: m.Node, Version: m.Version, Keys: m.Keys}
+	for _, p := range m.Nodes {
+		if addr, err := netip.ParseAddr(p.Addr); err == nil {
+			s.Peers = append(s.Peers, gossip.Peer{NodeID: p.NodeID, Addr: addr})
+		}
+	}
+	return s
 }

@@ -93,9 +93,9 @@ func additions() map[string][]string {
 }
 
 // wiring lists the packages that assemble the binary from the core and the additions. Any other core package declares
-// an interface for what it needs from an addition.
+// an interface for what it needs from an addition. The packages below appliance/parts count too.
 func wiring() []string {
-	return []string{"appliance", "appliance/features", "appliance/program", "admin/engine", "admin/cli"}
+	return []string{"appliance", "appliance/features", "appliance/parts", "appliance/program", "admin/engine", "admin/cli"}
 }
 
 // top is everything that may lie at the top of the tree, beside dot files.
@@ -223,7 +223,7 @@ func TestLayout_OnlyWiringImportsAdditions(t *testing.T) {
 	forTests := regexp.MustCompile(`test(/|$)`)
 	for _, p := range packages(t) {
 		from := strings.TrimPrefix(p.ImportPath, module+"/")
-		if isAddition(from) || slices.Contains(wiring(), from) || forTests.MatchString(from) {
+		if isAddition(from) || slices.Contains(wiring(), from) || path.Dir(from) == "appliance/parts" || forTests.MatchString(from) {
 			continue
 		}
 		for _, imp := range p.Imports {
