@@ -24,7 +24,6 @@ func CreateService(tx *Tx, spec swarm.ServiceSpec, auth *registry.AuthConfig) *o
 	s.ID = ident.NewID()
 	s.Spec = object.Copy(spec)
 	s.Auth = auth
-	markRoutes(&object.Service{}, s)
 	startJob(s, time.Now())
 	tx.Create(s)
 	tx.Create(revisionOf(s))
@@ -159,7 +158,6 @@ func (tx *Tx) newRevisions(s *object.Service) iter.Seq[*object.Revision] {
 
 func put(tx *Tx, old, s *object.Service, now time.Time) {
 	startJob(s, now)
-	markRoutes(old, s)
 	if !sameRevision(old, s) {
 		s.SpecVersion = swarm.Version{}
 		tx.Create(revisionOf(s))

@@ -412,7 +412,7 @@ func TestSince_NamesAKeyOnce(t *testing.T) {
 	}
 }
 
-func TestService_WithRouteOptionsNeedsTheirLevel(t *testing.T) {
+func TestService_RevisionHasTheChecksOfItsRoutes(t *testing.T) {
 	db := storetest.New(t)
 	db.Write(t, func(tx *store.Tx) { tx.Create(&object.Cluster{ID: "c", Format: object.CurrentFormat}) })
 	plain, checked := spec("web", "one"), spec("web", "one")
@@ -420,9 +420,9 @@ func TestService_WithRouteOptionsNeedsTheirLevel(t *testing.T) {
 	var id string
 	db.Write(t, func(tx *store.Tx) { id = store.CreateService(tx, plain, nil).ID })
 	for i, step := range []struct {
-		spec          swarm.ServiceSpec
-		checks, needs bool
-	}{{spec: checked, checks: true, needs: true}, {spec: plain, needs: true}, {spec: plain}} {
+		spec   swarm.ServiceSpec
+		checks bool
+	}{{spec: checked, checks: true}, {spec: plain}} {
 		s := db.Write(t, func(tx *store.Tx) {
 			old, _ := tx.Base().Services.Get(id)
 			store.UpdateService(tx, old, step.spec, nil)
@@ -430,8 +430,8 @@ func TestService_WithRouteOptionsNeedsTheirLevel(t *testing.T) {
 		svc, _ := s.Services.Get(id)
 		checks := s.Revision(id, svc.SpecVersion).Checks
 		has := len(checks) == 1 && checks[0] == object.Check{Port: 80, Host: "check.a.test", Path: "/up", Protocol: "http"}
-		if svc.RouteOptions != step.needs || svc.RouteDelivery != step.needs || has != step.checks {
-			t.Errorf("step %d: options %t, checks %v", i, svc.RouteOptions, checks)
+		if has != step.checks {
+			t.Errorf("step %d: checks %v", i, checks)
 		}
 	}
 }

@@ -29,15 +29,6 @@ type Delivery struct {
 	// Maintenance is the text of a page that all clients but those in MaintenanceAllow get in place of the site.
 	Maintenance      string         `cbor:"25,keyasint,omitempty" json:",omitempty"`
 	MaintenanceAllow []netip.Prefix `cbor:"26,keyasint,omitempty" json:",omitempty"`
-
-	// labelled is set if the route has a label for any of these fields, even one with the default value. A manager of
-	// level 4 would refuse that label as unknown.
-	labelled bool
-}
-
-// UsesDelivery reports whether routes from [Parse] have a label that format level 4 does not know.
-func UsesDelivery(routes []Route) bool {
-	return slices.ContainsFunc(routes, func(r Route) bool { return r.labelled })
 }
 
 // WithoutDelivery returns the route as a proxy of level 4 gets it. That proxy cannot show the maintenance page, so a
@@ -87,7 +78,6 @@ func isDeliveryKey(key string) bool {
 }
 
 func (d *Delivery) setDelivery(key, value string) (err error) {
-	d.labelled = true
 	switch key {
 	case "compress":
 		d.Compress, err = parseBool(value)

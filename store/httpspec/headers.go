@@ -52,7 +52,6 @@ func isHeaderKey(key string) bool {
 
 // setHeader adds the header that a label's key names. Its errors do not quote the value, which may be a password.
 func (o *Options) setHeader(key, value string) error {
-	o.given = true
 	kind, text, _ := strings.Cut(key, ".")
 	headers := &o.RequestHeaders
 	if kind == responseHeader {

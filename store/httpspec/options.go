@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"net/url"
 	"reflect"
-	"slices"
 	"strings"
 )
 
@@ -33,21 +32,12 @@ type Options struct {
 	// traffic. Unjudged keeps errors on this route from failing an update. The proxy ignores both.
 	Check    string `cbor:"20,keyasint,omitempty" json:",omitempty"`
 	Unjudged bool   `cbor:"21,keyasint,omitempty" json:",omitempty"`
-
-	// given is set if the route has a label for any of these fields, even one with the default value. A manager of level
-	// 3 would refuse that label as unknown.
-	given bool
-}
-
-// UsesOptions reports whether routes from [Parse] have a label that format level 3 does not know.
-func UsesOptions(routes []Route) bool {
-	return slices.ContainsFunc(routes, func(r Route) bool { return r.given })
 }
 
 // NeedsOptions reports whether a proxy that does not know the options must not serve the route. That is so unless the
 // route sets only those which are safe to ignore: the sticky cookie, and the two that concern updates.
 func (r *Route) NeedsOptions() bool {
-	harmless := Options{Sticky: r.Sticky, Check: r.Check, Unjudged: r.Unjudged, given: r.given}
+	harmless := Options{Sticky: r.Sticky, Check: r.Check, Unjudged: r.Unjudged}
 	return !reflect.DeepEqual(r.Options, harmless)
 }
 
@@ -78,7 +68,6 @@ func (r *Route) Protocol() string {
 func (r *Route) setProtocol(value string) error {
 	r.H2C = value == "h2c"
 	r.HTTPS = value == "https"
-	r.given = r.given || r.HTTPS
 	if value != r.Protocol() {
 		return fmt.Errorf("%q is not http, https or h2c, which is for gRPC", shorten(value))
 	}
@@ -86,7 +75,6 @@ func (r *Route) setProtocol(value string) error {
 }
 
 func (o *Options) setOption(key, value string) (err error) {
-	o.given = true
 	switch key {
 	case "hsts":
 		const year = "max-age=31536000"

@@ -2,6 +2,7 @@ package httpspec_test
 
 import (
 	"fmt"
+	"reflect"
 	"strings"
 	"testing"
 
@@ -26,7 +27,7 @@ func TestParse_ReadsOptions(t *testing.T) {
 	} {
 		for _, given := range []string{site + text, "api." + strings.ReplaceAll(site+text, "|", "|api.")} {
 			routes, err := httpspec.Parse(labels(given))
-			if err != nil || len(routes) != 1 || !strings.Contains(fmt.Sprintf("%+v", routes[0]), c.want) || !httpspec.UsesOptions(routes) {
+			if err != nil || len(routes) != 1 || !strings.Contains(fmt.Sprintf("%+v", routes[0]), c.want) {
 				t.Fatalf("%s: got %+v, %v", given, routes, err)
 			}
 			if older := routes[0].WithoutOptions(); (older.Auth != "") != c.closed || older.NeedsOptions() {
@@ -35,7 +36,7 @@ func TestParse_ReadsOptions(t *testing.T) {
 		}
 	}
 	routes, err := httpspec.Parse(labels("request-header.host=a.test|request-header.port=1|request-header.protocol=h2c"))
-	if err != nil || routes[0].Name != "request-header" || httpspec.UsesOptions(routes) {
+	if err != nil || routes[0].Name != "request-header" || routes[0].NeedsOptions() {
 		t.Errorf("a route with the name of a key: %+v, %v", routes, err)
 	}
 }
@@ -84,11 +85,11 @@ func TestParse_DeliveryNeedsLevel5(t *testing.T) {
 		"maintenance=Back at noon.": {want: "Maintenance:Back at noon.", closed: true},
 	} {
 		routes, err := httpspec.Parse(labels(site + text))
-		if err != nil || !strings.Contains(fmt.Sprintf("%+v", routes[0]), c.want) || !httpspec.UsesDelivery(routes) {
+		if err != nil || !strings.Contains(fmt.Sprintf("%+v", routes[0]), c.want) {
 			t.Fatalf("%s: got %+v, %v", text, routes, err)
 		}
 		for _, older := range []httpspec.Route{routes[0].WithoutDelivery(), routes[0].WithoutOptions()} {
-			if httpspec.UsesDelivery([]httpspec.Route{older}) || (len(older.Allow) > 0) != c.closed {
+			if !reflect.DeepEqual(older.Delivery, httpspec.Delivery{}) || (len(older.Allow) > 0) != c.closed {
 				t.Errorf("%s: an older proxy gets %+v", text, older)
 			}
 		}
