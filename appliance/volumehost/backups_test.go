@@ -210,7 +210,6 @@ func (m *machine) useSmallDisk(t *testing.T) {
 	t.Cleanup(func() { _ = unix.Unmount(small, unix.MNT_DETACH) })
 	store, err := volumes.Open(volumes.Config{Dir: small, Logger: slog.New(slog.DiscardHandler)})
 	must(t, err)
-	store.Trust(true)
 	m.room = room.NewOwner(slog.New(slog.DiscardHandler))
 	m.start(t, store)
 	m.room.Add(room.Source{Dir: m.Dir(), Spares: m.host.Spares})

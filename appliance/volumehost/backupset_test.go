@@ -130,7 +130,6 @@ func (m *machine) onExt4(t *testing.T, c *volumerpc.Client) {
 	must(t, os.Remove(filepath.Join(dir, "lost+found")))
 	store, err := volumes.Open(volumes.Config{Dir: dir, Logger: slog.New(slog.DiscardHandler)})
 	must(t, err)
-	store.Trust(true)
 	m.room = room.NewOwner(slog.New(slog.DiscardHandler))
 	m.start(t, store)
 	must(t, c.Activate(t.Context(), "a", at(1), volumerpc.Source{Origin: object.OriginNew}))

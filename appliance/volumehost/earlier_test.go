@@ -42,6 +42,7 @@ func (m *machine) remove(t *testing.T, glob string) {
 	for _, file := range files {
 		must(t, os.Remove(file))
 	}
+	must(t, m.confirmHomes()) // no task has the home mounted, so the node takes an emptied one for lost
 }
 
 func TestEarlierState_IsPromotedAndAnotherCanBeTriedAfterwards(t *testing.T) {

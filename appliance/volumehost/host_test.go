@@ -87,6 +87,29 @@ func must(t *testing.T, errs ...error) {
 
 func at(epoch uint64) volumerpc.Ref { return volumerpc.Ref{ID: "id1", Name: "pg", Epoch: epoch} }
 
+// confirmHomes does what the leader does for each home that waits for its confirmation.
+func (m *machine) confirmHomes() (err error) {
+	for _, h := range m.Held() {
+		if h.Role == volumes.Home && !m.Confirmed(h) {
+			err = errors.Join(err, m.Confirm(h.Ref, volumes.Seen{Lineage: h.Lineage, Empty: h.Empty()}))
+		}
+	}
+	return err
+}
+
+// confirming confirms each new home at once, because these tests have no leader.
+type confirming struct {
+	*volumehost.Host
+	machine *machine
+}
+
+func (c confirming) Activate(ctx context.Context, ref volumerpc.Ref, from volumerpc.Source) error {
+	if err := c.Host.Activate(ctx, ref, from); err != nil {
+		return err
+	}
+	return c.machine.confirmHomes()
+}
+
 // pair returns a client of the nodes "a", which is the home in epoch 1, and "b".
 func pair(t *testing.T) (c *volumerpc.Client, a, b *machine) {
 	t.Helper()
@@ -95,7 +118,6 @@ func pair(t *testing.T) (c *volumerpc.Client, a, b *machine) {
 	for _, name := range []string{"a", "b"} {
 		store, err := volumes.Open(volumes.Config{Dir: t.TempDir(), Pinned: volumehost.Pinned, Logger: logger})
 		must(t, err)
-		store.Trust(true) // these tests have no leader that confirms homes
 		m := &machine{freeze: func(context.Context) error { return nil }}
 		m.start(t, store)
 		nodes[name] = m
@@ -106,7 +128,7 @@ func pair(t *testing.T) (c *volumerpc.Client, a, b *machine) {
 	c = volumerpc.NewClient(func(_ context.Context, node string) (net.Conn, error) {
 		here, there := net.Pipe()
 		mux := http.NewServeMux()
-		mux.Handle(volumerpc.Pattern, volumerpc.Handler(nodes[node].host))
+		mux.Handle(volumerpc.Pattern, volumerpc.Handler(confirming{nodes[node].host, nodes[node]}))
 		serving.Go(func() { _ = imagehost.ServeConn(context.WithoutCancel(t.Context()), there, mux, logger) })
 		return here, nil
 	})

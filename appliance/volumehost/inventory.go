@@ -16,13 +16,12 @@ import (
 const measureEvery = 5 * time.Minute
 
 // List implements [volumerpc.Node]. It returns the node's inventory, in which the sizes are those of the
-// last measurement. confirms is false for a leader of an earlier version, which never confirms a home.
-func (h *Host) List(ctx context.Context, confirms bool, backedUp ...string) (volumerpc.Inventory, error) {
+// last measurement.
+func (h *Host) List(ctx context.Context, backedUp ...string) (volumerpc.Inventory, error) {
 	// Data that a rehearsal has restored must not be reported as a home of the real volume.
 	if err := h.volumes.EndRehearsal(); err != nil {
 		return volumerpc.Inventory{}, fmt.Errorf("convert the volumes of a restore test to local volumes: %w", err)
 	}
-	h.volumes.Trust(!confirms)
 	free, err := treesync.Room(h.volumes.Dir())
 	if err != nil {
 		return volumerpc.Inventory{}, err

@@ -22,10 +22,15 @@ import (
 // restart gives a machine a new process on a directory.
 func (m *machine) restart(t *testing.T, dir string) {
 	t.Helper()
+	m.restartUnconfirmed(t, dir)
+	must(t, m.confirmHomes())
+}
+
+func (m *machine) restartUnconfirmed(t *testing.T, dir string) {
+	t.Helper()
 	m.host.Stop()
 	store, err := volumes.Open(volumes.Config{Dir: dir, Logger: slog.New(slog.DiscardHandler)})
 	must(t, err)
-	store.Trust(true)
 	m.start(t, store)
 }
 
@@ -65,8 +70,7 @@ func TestReceive_RefusesAnOlderDisk(t *testing.T) {
 // the place of a newer one, and would raise the instant by which that disk is recognised.
 func TestRestartedHome_GivesNothingAwayUntilItIsConfirmed(t *testing.T) {
 	c, a, b := pair(t)
-	a.restart(t, a.Dir())
-	a.Trust(false)
+	a.restartUnconfirmed(t, a.Dir())
 	before := a.Held()[0]
 	_, backup := c.Backup(t.Context(), "a", backupRequest(t))
 	for name, err := range map[string]error{

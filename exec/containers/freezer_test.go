@@ -114,10 +114,17 @@ func TestFreeze_IsVoidOnceTheKeeperHasThawed(t *testing.T) {
 	}
 }
 
+// createHome creates the home of pg and confirms it, as the leader does.
+func (w *world) createHome(t *testing.T) {
+	t.Helper()
+	succeed(t, w.vols.Activate(pg, volumes.Source{Origin: volumes.FromNothing}))
+	succeed(t, w.vols.Confirm(pg, volumes.Seen{Lineage: w.vols.Held()[0].Lineage, Empty: true}))
+}
+
 func TestSwarmVolume_HasOneWritingTaskAndIsNeverReplaced(t *testing.T) {
 	w, ctx := newWorld(t), t.Context()
 	e := w.engine(t)
-	w.vols.Trust(true)
+	w.createHome(t)
 	task := func(script ...string) string {
 		r := onVolume(script...)
 		r.Labels = map[string]string{"com.docker.swarm.task.id": "t"}

@@ -15,8 +15,7 @@ import (
 func TestTaskLayers_AreOnlyThoseOfFinishedTasksWithoutData(t *testing.T) {
 	w, ctx := newWorld(t), t.Context()
 	e := w.engine(t)
-	w.vols.Trust(true)
-	succeed(t, w.vols.Activate(pg, volumes.Source{Origin: volumes.FromNothing}))
+	w.createHome(t)
 	succeed(t, os.WriteFile(filepath.Join(w.vols.Path("pg"), "app.db"), sqliteFile(t, "app.db"), 0o644))
 	layers := map[string]string{}
 	// The name of a task's container ends with the task's ID. "mine" has only inherited the label.

@@ -31,8 +31,7 @@ func sqliteFile(t *testing.T, name string) []byte {
 func TestTask_LeavesTheLogOfSQLiteInItsDatabase(t *testing.T) {
 	w, ctx := newWorld(t), t.Context()
 	e := w.engine(t)
-	w.vols.Trust(true)
-	succeed(t, w.vols.Activate(pg, volumes.Source{Origin: volumes.FromNothing}))
+	w.createHome(t)
 	db := filepath.Join(w.vols.Path("pg"), "app.db")
 	for name, c := range map[string]struct {
 		logAge   time.Duration

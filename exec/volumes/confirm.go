@@ -19,8 +19,6 @@ import (
 type clearance struct {
 	// confirmed has the IDs of the volumes whose homes the leader has confirmed.
 	confirmed map[string]bool
-	// trusting is set while the leader has an earlier version, which sends no confirmations.
-	trusting bool
 	// changed is closed at the next change. It is nil while nobody waits.
 	changed chan struct{}
 }
@@ -28,9 +26,6 @@ type clearance struct {
 // allows reports whether tasks may start on a home, and whether it may be copied. A home that has lost all its files
 // while no task had it mounted needs a new confirmation. The caller holds mu.
 func (s *Store) allows(h Held) bool {
-	if s.clearance.trusting {
-		return true
-	}
 	// An empty home is no loss if it was recorded as empty, or if a running container may have emptied it.
 	return s.clearance.confirmed[h.ID] && (h.LeftEmpty || !h.Empty() || s.visits.written(h))
 }
@@ -155,20 +150,4 @@ func (s *Store) Confirm(ref Ref, seen Seen) error {
 		}
 		return err
 	})
-}
-
-// Trust sets whether tasks start without a confirmation, because the leader has an earlier version that sends none.
-func (s *Store) Trust(trusting bool) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.clearance.trusting != trusting {
-		s.clearance.trusting = trusting
-		s.clearance.wake()
-	}
-}
-
-func (s *Store) trusting() bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.clearance.trusting
 }

@@ -30,7 +30,6 @@ func TestConfirm_TasksWaitForItAfterARestartAndOnAnEmptiedHome(t *testing.T) {
 		}
 		give(t, s, Home, 1, "rows")
 		s = reopen(t, s.Dir())
-		s.Trust(false)
 		waits("after a restart")
 		if s.Confirm(at(1), Seen{Lineage: "other:1"}) == nil {
 			t.Error("the home was confirmed for the lineage of another disk")
@@ -53,7 +52,6 @@ func TestConfirm_TasksWaitForItAfterARestartAndOnAnEmptiedHome(t *testing.T) {
 func TestObserve_KeepsTheNoteOfATaskThatHasJustEmptiedItsHome(t *testing.T) {
 	s, g := reopen(t, t.TempDir()), Grant{Name: "pg", ID: "id1", Epoch: 1}
 	give(t, s, Home, 1, "rows")
-	s.Trust(false)
 	task := writer("task", true, g)
 	must(t, s.Confirm(at(1), Seen{Lineage: s.Held()[0].Lineage}), s.Enter(t.Context(), task))
 	bare := s.bare(at(1))
@@ -69,7 +67,6 @@ func TestLeave_NotesThatATaskHasEmptiedAHomeThatAwaitsItsConfirmation(t *testing
 	for _, when := range []string{"a move is cancelled", "the node has restarted", "the files were lost before"} {
 		s, task := reopen(t, t.TempDir()), writer("task", true, Grant{Name: "pg", ID: "id1", Epoch: 1})
 		give(t, s, Home, 1, "rows")
-		s.Trust(false)
 		rows, lost := filepath.Join(s.Path("pg"), "rows"), when == "the files were lost before"
 		if lost {
 			must(t, os.Remove(rows))
@@ -79,7 +76,6 @@ func TestLeave_NotesThatATaskHasEmptiedAHomeThatAwaitsItsConfirmation(t *testing
 			must(t, s.Activate(at(2), Source{Origin: FromHome, Continues: true}))
 		} else {
 			s = reopen(t, s.Dir())
-			s.Trust(false)
 			s.Resume(task)
 		}
 		must(t, os.RemoveAll(rows))
@@ -93,7 +89,6 @@ func TestLeave_NotesThatATaskHasEmptiedAHomeThatAwaitsItsConfirmation(t *testing
 func TestProvide_LeavesANewVolumeToTheLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := reopen(t, t.TempDir())
-		s.Trust(false)
 		err := s.Provide(t.Context(), Grant{Name: "pg", ID: "id1", Epoch: 1, New: true})
 		if !errors.Is(err, taskerr.ErrTemporary) || len(s.Held()) > 0 {
 			t.Errorf("got %v, and %v", err, s.Held())
@@ -105,7 +100,7 @@ func TestEnter_AContainerDoesNotWriteBesideTheOneWriter(t *testing.T) {
 	s, g := reopen(t, t.TempDir()), Grant{Name: "pg", ID: "id1", Epoch: 1}
 	give(t, s, Home, 1, "rows")
 	task, plain := writer("task", true, g), writer("plain", false)
-	must(t, s.Enter(t.Context(), task))
+	must(t, s.Confirm(at(1), Seen{Lineage: s.Held()[0].Lineage}), s.Enter(t.Context(), task))
 	if err := s.Enter(t.Context(), plain); err == nil || !strings.Contains(err.Error(), "pg:PATH:ro") {
 		t.Errorf("beside a task: %v", err)
 	}
@@ -174,7 +169,6 @@ func TestLeave_AHomeThatATaskHasEmptiedGoesOn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, g := reopen(t, t.TempDir()), Grant{Name: "pg", ID: "id1", Epoch: 1}
 		give(t, s, Home, 1, "rows")
-		s.Trust(false)
 		task := writer("c", true, g)
 		must(t, s.Confirm(at(1), Seen{Lineage: s.Held()[0].Lineage}), s.Enter(t.Context(), task), os.Remove(filepath.Join(s.Path("pg"), "rows")))
 		if !s.Confirmed(s.Held()[0]) {

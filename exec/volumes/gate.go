@@ -59,14 +59,9 @@ func (v *Visit) noteWhole(held []Held) {
 // home is confirmed; the error then wraps [taskerr.ErrTemporary].
 func (s *Store) Provide(ctx context.Context, g Grant) error {
 	return await(ctx, func() (*obstacle, error) {
-		_, here := s.Slot(g.ID, Home)
-		needsCreation := g.New && !here
-		if needsCreation && s.trusting() { // a leader of an earlier version leaves that to the first task
-			return nil, s.Activate(Ref{g.ID, g.Name, g.Epoch}, Source{Origin: FromNothing, Continues: true})
-		}
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		if _, here = s.Slot(g.ID, Home); g.New && !here {
+		if _, here := s.Slot(g.ID, Home); g.New && !here {
 			return s.clearance.pending(g.Name), nil // the leader creates it once no node has earlier data
 		}
 		if err := s.admitLocked(g); err != nil {

@@ -31,7 +31,6 @@ func reopen(t *testing.T, dir string) *Store {
 	t.Helper()
 	s, err := Open(Config{Dir: dir, Logger: slog.New(slog.DiscardHandler)})
 	must(t, err)
-	s.Trust(true) // confirm_test.go has the tests without
 	return s
 }
 
@@ -238,6 +237,7 @@ func TestVisits_KeepAHomeOpenAndHaveOneWriter(t *testing.T) {
 	}
 	old, g := task(true), Grant{Name: "pg", ID: "id1", Epoch: 1}
 	must(t, s.Enter(t.Context(), old), s.Activate(at(1), Source{Origin: FromLocal}))
+	must(t, s.Confirm(at(1), Seen{Lineage: s.Held()[0].Lineage, Empty: true}))
 	if err := s.Enter(t.Context(), task(true, g)); !errors.Is(err, taskerr.ErrTemporary) {
 		t.Errorf("a second writer: %v", err)
 	}
@@ -290,7 +290,7 @@ func TestVanishedData_IsNeverMadeAnew(t *testing.T) {
 func TestVanishedData_LeavesItsNameToANewVolume(t *testing.T) {
 	s := reopen(t, t.TempDir())
 	give(t, s, Home, 1, "rows")
-	must(t, os.RemoveAll(s.Path("pg")), s.Provide(t.Context(), Grant{Name: "pg", ID: "id2", Epoch: 1, New: true}))
+	must(t, os.RemoveAll(s.Path("pg")), s.Activate(Ref{ID: "id2", Name: "pg", Epoch: 1}, Source{Origin: FromNothing, Continues: true}))
 }
 
 func TestClose_WorksOnAFullDisk(t *testing.T) {

@@ -22,8 +22,7 @@ const progressEvery = 250 * time.Millisecond
 
 // Node is a node's side of [Nodes], which describes the methods.
 type Node interface {
-	// List is told whether the leader confirms homes.
-	List(ctx context.Context, confirms bool, backedUp ...string) (Inventory, error)
+	List(ctx context.Context, backedUp ...string) (Inventory, error)
 	Pieces(ctx context.Context, m Measure) []volumes.Piece
 	Activate(ctx context.Context, ref Ref, from Source) error
 	Confirm(ctx context.Context, ref Ref, seen Seen) error
@@ -111,7 +110,7 @@ func (h handler) answer(serving context.Context, l *link, req request) {
 func (h handler) carryOut(ctx context.Context, l *link, req request) (r reply, err error) {
 	switch req.Op {
 	case opList:
-		r.Inventory, err = h.node.List(ctx, req.Confirms, req.BackedUp...)
+		r.Inventory, err = h.node.List(ctx, req.BackedUp...)
 	case opPieces:
 		r.Pieces = h.node.Pieces(ctx, req.Measure)
 		if !req.Earlier { // that manager would take them for standbys

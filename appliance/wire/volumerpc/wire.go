@@ -55,7 +55,7 @@ type request struct {
 	Origin    object.VolumeOrigin `json:",omitzero"`
 	Key       string              `json:",omitzero"`
 	Continues bool                `json:",omitzero"`
-	// Confirms is set in each request for an inventory by a leader that confirms homes.
+	// Confirms is set in each request for an inventory. Without it, a node of 1.2.0 starts tasks on unconfirmed homes.
 	Confirms   bool             `json:",omitzero"`
 	Seen       Seen             `json:",omitzero"`
 	Measure    Measure          `json:",omitzero"`
