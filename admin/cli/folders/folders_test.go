@@ -135,7 +135,6 @@ func TestRule6_EditsArriveOrAreNamed(t *testing.T) {
 			w.state.Version, w.state.Change = "", &c
 		}
 	}
-	library := []string{"vendor/a"}
 	unversioned := func(w *world) {
 		c := w.known.Services["s_web"].TaskTemplate.ContainerSpec
 		c.Labels, c.Secrets = map[string]string{api.StackLabel: "s"}, nil
@@ -154,9 +153,7 @@ func TestRule6_EditsArriveOrAreNamed(t *testing.T) {
 		"ignored code":             {change: merges(filetree.Change{LeftOut: one, Stale: one}), edited: true, want: "were not updated: 1.sql"},
 		"removed":                  {change: merges(filetree.Change{Remove: one}), edited: true, restarts: true, want: "removed: 1.sql"},
 		"spared":                   {change: merges(filetree.Change{Spared: one}), edited: true, want: "because its tasks may need them: 1.sql"},
-		"1.1.0 merges":             {change: unguarded(filetree.Change{Place: one}), edited: true, restarts: true, want: "which gets your changes: 1.sql"},
-		"1.1.0 leaves vendor out":  {change: unguarded(filetree.Change{Place: one, LeftOut: library, Stale: library}), edited: true, want: "runs an older version of Skep: 1.sql"},
-		"1.1.0 removes an upload":  {change: unguarded(filetree.Change{Remove: []string{"a.jpg"}}), edited: true, want: "because its tasks may need them: a.jpg"},
+		"1.1.0 removes an upload":  {change: unguarded(filetree.Change{Remove: []string{"a.jpg"}}), edited: true, want: "runs an older version of Skep"},
 		"an earlier node":          {change: func(*world) {}, edited: true, restarts: true, want: "which gets your changes"},
 		"an earlier node, written": {change: func(w *world) { w.state.Version = "written" }, edited: true, want: "runs an older version of Skep: 1.sql"},
 		"without a version":        {change: unversioned},

@@ -145,17 +145,6 @@ func (v *volume) shrink() bool {
 	}
 }
 
-// dataIn returns the ignored paths that the home takes for data.
-func (v *volume) dataIn(change filetree.Change) (paths []string) {
-	if change.Guarded || len(change.LeftOut) == 0 {
-		return change.Data
-	}
-	for _, part := range v.travelling.ignoredParts() { // an earlier node takes all of them for data
-		paths = append(paths, part.path)
-	}
-	return paths
-}
-
 // editsOfOmitted returns a sentence for each directory such as vendor that is too large to be sent, and has newer
 // files here than in the volume. The other edits are sent, because the tasks often do not use it, as with node_modules
 // next to PHP code.

@@ -108,28 +108,12 @@ func (v *volume) askHome(ctx context.Context, ask asker) {
 	switch change := v.state.Change; {
 	case v.obstacle != nil, change == nil:
 	case !change.Guarded:
-		v.guardEarlierNode(ctx, ask)
+		v.state.Change = nil // the home is a node before 1.2.0, whose merge may remove data
 	case v.noteDeleted(ctx, change.Spared):
 		v.state, v.obstacle = ask(ctx, v.Name, v.question())
 	}
 	if v.state.Change != nil {
 		v.spared = v.state.Change.Spared
-	}
-}
-
-// guardEarlierNode treats a node of version 1.1.0 like one that cannot merge, if it would bring code without its
-// libraries, or remove files that may be data.
-func (v *volume) guardEarlierNode(ctx context.Context, ask asker) {
-	change, rules := v.state.Change, v.travelling.ignore.Rules()
-	lacksLibrary := slices.ContainsFunc(change.Stale, func(name string) bool { return rules.IsBuilt(rules.IgnoredDir(name)) && !filetree.InCache(name) })
-	v.noteDeleted(ctx, change.Remove)
-	inDoubt := slices.DeleteFunc(slices.Clone(change.Remove), func(name string) bool { return slices.Contains(v.travelling.ignore.Deleted, name) })
-	if len(inDoubt) > 0 && ask.content(ctx, v.Name) != mounts.HasData {
-		inDoubt = nil
-	}
-	if lacksLibrary || len(inDoubt) > 0 {
-		v.state.Change = nil
-		v.spared = inDoubt
 	}
 }
 
@@ -195,7 +179,7 @@ func (v *volume) carry(in mounts.Input, p parts) (err error) {
 	}
 	if change := v.state.Change; change != nil {
 		// They would not arrive, and a program here may be writing them.
-		v.leaveOut(v.dataIn(*change))
+		v.leaveOut(change.Data)
 	}
 	updated := slices.DeleteFunc(v.Services(), func(s *types.ServiceConfig) bool { return !v.needsVersion(in.Swarm, s) })
 	var names []string
