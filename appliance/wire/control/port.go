@@ -294,7 +294,6 @@ func (p *Port) serveClass(ctx context.Context, c Class, q *queue) {
 		h2.MaxConcurrentStreams, h2.MaxReceiveBufferPerStream = 1024, 1<<20
 	default:
 	}
-	sendCreditFirst(s)
 	defer s.Close()
 	// It returns when the queue ends.
 	_ = s.Serve(q)
