@@ -91,9 +91,6 @@ func (n *node) membershipParts() membership.Parts {
 			// problems begin, and notice when the swarm's format level starts to support users.
 			n.journal.Watch, n.recorder.Watch, n.pool.Run, n.diagnosis.Reports.Watch, n.admission.Access.Watch,
 			n.member.UnlessRehearsal(n.notifier().Run), // sends alerts
-			// A user can accept a problem in "skep status" until its text changes. This adapts acceptances from an
-			// older version to the present version's texts.
-			func(ctx context.Context, _ store.Proposer) error { return n.api.UpdateAcceptedWording(ctx) },
 		}, n.added.ManagerLoops...),
 	}
 }

@@ -8,12 +8,13 @@ import (
 	"github.com/containerd/errdefs"
 
 	"skep/store/errkind"
+	"skep/store/migration"
 	"skep/store/object"
 )
 
 // command is a transaction as it is stored in the log.
 type command struct {
-	// V is the format level that the command needs. In a stored log, 1 stands for firstLevel.
+	// V is the format level at which the command is written. In a stored log, 1 stands for firstLevel.
 	V    uint   `cbor:"v"`
 	Type string `cbor:"type"`
 	// Time is the proposer's, for CreatedAt and UpdatedAt.
@@ -70,7 +71,7 @@ func (ch *change) decode() (object.Object, error) {
 	if err := object.Decode(ch.Object, o); err != nil {
 		return nil, undecodable(string(ch.Kind), err)
 	}
-	object.Migrate(o)
+	migration.Upgrade(o)
 	return o, nil
 }
 

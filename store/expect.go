@@ -50,7 +50,7 @@ func (d *draft) expected(e expectation) error {
 	}
 	o := d.Get(e.Kind, e.ID)
 	switch {
-	case e.Version == 0 && d.refers(e.Kind, e.ID):
+	case e.Version == 0 && d.Refers(e.Kind, e.ID):
 		return ErrSequence
 	case e.Version == 0:
 		return nil
@@ -62,8 +62,8 @@ func (d *draft) expected(e expectation) error {
 	return nil
 }
 
-// refers reports whether a service or a standalone container refers to an object.
-func (s *Snapshot) refers(kind object.Kind, id string) bool {
+// Refers reports whether a service or a standalone container refers to an object.
+func (s *Snapshot) Refers(kind object.Kind, id string) bool {
 	for o := range s.Services.All() {
 		if !o.PendingDelete && s.uses(o.Spec, kind, id) {
 			return true

@@ -16,17 +16,16 @@ type Snapshot struct {
 	Configs               *Table[*object.Config]
 	Networks              *Table[*object.Network]
 	StandaloneAttachments *Table[*object.StandaloneAttachment]
-	// PoolContainers may not have all records of the pool: see [Snapshot.PoolRecords].
-	PoolContainers *Table[*object.PoolContainer]
-	Volumes        *Table[*object.Volume]
-	StateBackups   *Table[*object.StateBackup]
-	Notifiers      *Table[*object.Notifier]
-	Proxies        *Table[*object.Proxy]
-	Certificates   *Table[*object.Certificate]
-	Addresses      *Table[*object.Address]
-	Stacks         *Table[*object.Stack]
-	Releases       *Table[*object.Release]
-	StackDecisions *Table[*object.StackDecisions]
+	PoolContainers        *Table[*object.PoolContainer]
+	Volumes               *Table[*object.Volume]
+	StateBackups          *Table[*object.StateBackup]
+	Notifiers             *Table[*object.Notifier]
+	Proxies               *Table[*object.Proxy]
+	Certificates          *Table[*object.Certificate]
+	Addresses             *Table[*object.Address]
+	Stacks                *Table[*object.Stack]
+	Releases              *Table[*object.Release]
+	StackDecisions        *Table[*object.StackDecisions]
 
 	// tallies holds a *[tallies]. Its type is hidden for the reason given at [Table].
 	tallies any

@@ -102,14 +102,14 @@ func (tx *Tx) raiseToBase() {
 	tx.Update(c)
 }
 
-// version returns the version of the transaction's command, which is the level that it needs, or an error if the
-// swarm's level is too low for it. A released program stops at an unknown version, and says that a newer one wrote it.
-func (tx *Tx) version() (uint, error) {
-	needs := tx.Needs()
-	if has := tx.cluster().Level(); needs > has {
+// level returns the format level at which the transaction is written, or an error if it needs a higher one than the swarm
+// has. It is the command's version, so an older program stops at the command that raises the level, and says why.
+func (tx *Tx) level() (object.Format, error) {
+	has := tx.cluster().Level()
+	if needs := tx.Needs(); needs > has {
 		return 0, errkind.Errorf(errdefs.ErrFailedPrecondition, "the change needs format level %d, and the swarm has level %d (the format level is the version of the swarm's stored state)", needs, has)
 	}
-	return uint(needs), nil
+	return min(has, object.CurrentFormat), nil
 }
 
 // errNewer is the error for data of a higher level than this program has.

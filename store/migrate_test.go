@@ -2,8 +2,10 @@ package store_test
 
 import (
 	"bytes"
+	"errors"
 	"reflect"
 	"testing"
+	"time"
 
 	"github.com/moby/moby/api/types/swarm"
 
@@ -62,5 +64,58 @@ func TestMigrate_OlderFormsBecomeFields(t *testing.T) {
 		}
 		expectFields(t, s.Snapshot())
 		expectFieldsAfterRestore(t, saved)
+	}
+}
+
+// withLevel7Fields writes one object for each field that level 6 holds in a text.
+func withLevel7Fields(tx *store.Tx) {
+	c := object.Copy(tx.Base().Cluster())
+	c.Accepted = []object.Acceptance{{Key: "k", Code: "c", Wording: 2}}
+	tx.Update(c)
+	tx.Create(&object.Task{ID: "t", Status: swarm.TaskStatus{Message: "started"}, Served: object.Served{Ports: []uint16{80}}})
+	tx.Create(&object.Stack{ID: "s", Variables: &object.StackVariables{Supplied: map[string][]string{".env": {"A"}}}})
+}
+
+func TestLevel7_IsStoredOnlyOnceTheSwarmHasIt(t *testing.T) {
+	for _, level := range []object.Format{6, 7} {
+		s := swarmOfNodes(t, nodeAt("m", swarm.NodeRoleManager, swarm.NodeStateReady, true))
+		tx := store.Begin(s.Snapshot())
+		withLevel7Fields(tx)
+		if needs := tx.Needs(); needs != 6 {
+			t.Errorf("the fields would raise the level to %d", needs)
+		}
+		if err := tx.Require(level); err != nil {
+			t.Fatal(err)
+		}
+		command, err := tx.Encode(time.Time{})
+		if err = errors.Join(err, s.Apply(s.Snapshot().Index+1, command)); err != nil {
+			t.Fatal(err)
+		}
+		saved := save(t, s.Snapshot())
+		for name, encoded := range map[string][]byte{"command": command, "snapshot": saved} {
+			for part, ofLevel := range map[string]object.Format{
+				"started; serves: 80": 6, "wording 2": 6, ".env:A": 6, "av\x06": 6, // the key "v" and the version in CBOR
+				"Wording": 7, "Supplied": 7, "av\x07": 7,
+			} {
+				if has := bytes.Contains(encoded, []byte(part)); has != (level == ofLevel) {
+					t.Errorf("at level %d, the %s has %q: %t", level, name, part, has)
+				}
+			}
+		}
+		restored := store.New()
+		if err := restored.Restore(bytes.NewReader(saved)); err != nil {
+			t.Fatal(err)
+		}
+		for _, snap := range []*store.Snapshot{s.Snapshot(), restored.Snapshot()} {
+			task, _ := snap.Tasks.Get("t")
+			stack, _ := snap.Stacks.Get("s")
+			hasServed := task.Status.Message == "started" && len(task.Served.Ports) == 1
+			if !hasServed || snap.Cluster().Accepted[0].Wording != 2 || len(stack.Variables.Supplied) != 1 {
+				t.Errorf("at level %d: %+v, %+v, %+v", level, task, snap.Cluster().Accepted, stack.Variables)
+			}
+		}
+		if !bytes.Equal(save(t, restored.Snapshot()), saved) {
+			t.Errorf("at level %d, a replica that has restored the snapshot saves another", level)
+		}
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"io"
 	"slices"
 
+	"skep/store/migration"
 	"skep/store/object"
 )
 
@@ -34,7 +35,8 @@ type savedSection struct {
 // Save writes the whole state.
 func (s *Snapshot) Save(w io.Writer) error {
 	bw := bufio.NewWriterSize(w, frameBuffer)
-	if err := writeFrame(bw, savedHeader{uint(s.Cluster().Level()), s.Index}); err != nil {
+	level := s.Cluster().Level()
+	if err := writeFrame(bw, savedHeader{uint(level), s.Index}); err != nil {
 		return err
 	}
 	for _, k := range kinds {
@@ -42,7 +44,7 @@ func (s *Snapshot) Save(w io.Writer) error {
 		if t.rows.Len() == 0 && k.optional() {
 			continue
 		}
-		if err := t.save(bw); err != nil {
+		if err := t.save(bw, level); err != nil {
 			return err
 		}
 	}
@@ -52,12 +54,12 @@ func (s *Snapshot) Save(w io.Writer) error {
 	return nil
 }
 
-func (t *tree) save(w *bufio.Writer) error {
+func (t *tree) save(w *bufio.Writer, level object.Format) error {
 	if err := writeFrame(w, savedSection{t.schema.kind, t.rows.Len()}); err != nil {
 		return err
 	}
 	for o := range (hiddenTree{t}).all {
-		if err := writeFrame(w, o); err != nil {
+		if err := writeFrame(w, migration.Lower(o.(object.Object), level)); err != nil {
 			return err
 		}
 	}
@@ -137,7 +139,7 @@ func (t *tree) load(r *bufio.Reader, count int) error {
 		if err := readFrame(r, o); err != nil {
 			return fmt.Errorf("%s: %w", t.schema.kind, err)
 		}
-		object.Migrate(o)
+		migration.Upgrade(o)
 		if task, ok := o.(*object.Task); ok {
 			task.ServiceID, task.NodeID = ids.of(task.ServiceID), ids.of(task.NodeID)
 			shareStates(task)

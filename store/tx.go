@@ -6,6 +6,7 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
+	"skep/store/migration"
 	"skep/store/object"
 )
 
@@ -111,11 +112,11 @@ func (tx *Tx) add(now op, o object.Object) {
 // replica can apply. now becomes the time of the objects.
 func (tx *Tx) Encode(now time.Time) ([]byte, error) {
 	tx.raiseToBase()
-	version, err := tx.version()
+	level, err := tx.level()
 	if err != nil {
 		return nil, err
 	}
-	c := command{V: version, Type: commandChange, Time: now, Changes: make([]change, len(tx.changes)), Expects: tx.expects}
+	c := command{V: uint(level), Type: commandChange, Time: now, Changes: make([]change, len(tx.changes)), Expects: tx.expects}
 	for i, p := range tx.changes {
 		d := change{Op: p.op, Kind: p.object.Kind(), Version: p.object.Metadata().Version.Index}
 		switch p.op {
@@ -125,7 +126,7 @@ func (tx *Tx) Encode(now time.Time) ([]byte, error) {
 			d.Version = 0
 			fallthrough
 		default:
-			if d.Object, err = encodeObject(p.object); err != nil {
+			if d.Object, err = encodeObject(migration.Lower(p.object, level)); err != nil {
 				return nil, err
 			}
 		}

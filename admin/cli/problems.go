@@ -20,9 +20,6 @@ func (v view) findProblems(ctx context.Context, c client.APIClient) ([]problems.
 	var all []problems.Problem
 	err := apiclient.Get(ctx, c, "/skep/problems", &all)
 	if err == nil || !errors.Is(err, apiclient.ErrNoRoute) && !v.locked() {
-		for i, p := range all {
-			all[i] = p.Classified()
-		}
 		return all, err
 	}
 	all = problems.Find(problems.Facts{

@@ -14,7 +14,7 @@ import (
 func TestConfigs_HaveThePoolsRecords(t *testing.T) {
 	m := initialised(t)
 	m.store.Write(t, func(tx *store.Tx) {
-		store.PutPoolRecord(tx, &object.PoolContainer{ID: "abc", Name: "my.cache", Request: []byte("{}"), Error: "no suitable node"})
+		tx.Create(&object.PoolContainer{ID: "abc", Name: "my.cache", Request: []byte("{}"), Error: "no suitable node"})
 	})
 	const path = "/configs/pool/my.cache.abc"
 	var c swarm.Config
@@ -34,7 +34,7 @@ func TestConfigs_HaveThePoolsRecords(t *testing.T) {
 	if status, _, _ := m.call(t, "DELETE", "/configs/pool/other.abc", ""); status != 404 {
 		t.Errorf("another name is %d", status)
 	}
-	if m.ok(t, "DELETE", path, "", nil); m.store.Snapshot().PoolRecord("abc") != nil {
+	if m.ok(t, "DELETE", path, "", nil); m.store.Snapshot().Get(object.KindPoolContainer, "abc") != nil {
 		t.Error("the record is not removed")
 	}
 }

@@ -225,11 +225,6 @@ func (a *API) RollBackFailedUpdate(ctx context.Context, tx *store.Tx, svc *objec
 	return a.Services.RollBackFailedUpdate(ctx, tx, svc, reason, now)
 }
 
-// UpdateAcceptedWording is a loop of each manager; see [skepapi.MonitorAPI.UpdateAcceptedWording].
-func (a *API) UpdateAcceptedWording(ctx context.Context) error {
-	return a.parts.monitor.UpdateAcceptedWording(ctx)
-}
-
 // Facts returns what the checks for problems need; see [skepapi.MonitorAPI.Facts].
 func (a *API) Facts(ctx context.Context, info swarm.Info) problems.Facts {
 	return a.parts.monitor.Facts(ctx, info)

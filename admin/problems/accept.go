@@ -71,8 +71,7 @@ func covers(a object.Acceptance, p Problem, now time.Time) bool {
 	}
 	// The acceptance has no time limit, so it holds only for the same occurrence, with the same values.
 	recurred := p.Since.After(unixTime(a.Since))
-	reworded := hasOlderWording(a) && !p.FromOtherVersion
-	return !recurred && (reworded || unchanged(a, p))
+	return !recurred && !hasChanged(a, p)
 }
 
 // marked sets the ID of each problem, and its acceptance if one is in force. It returns all.
@@ -80,7 +79,6 @@ func marked(f Facts, all []Problem) []Problem {
 	for i := range all {
 		p, key := &all[i], all[i].Key()
 		p.ID = idOf(key)
-		p.FromOtherVersion = isFromOtherVersion(f, *p)
 		for _, a := range f.Accepted {
 			if a.Key == key && covers(a, *p, f.Now) {
 				p.Accepted = new(shown(a))
@@ -131,14 +129,12 @@ func Accept(stored []object.Acceptance, all []Problem, req AcceptRequest, user s
 	}
 	a := object.Acceptance{
 		Key: p.Key(), Kind: string(p.Kind), What: Shorten([]Problem{p})[0].What, Node: p.Node,
-		Since: cmp.Or(p.Since, now).UnixNano(), Code: p.Code, Statement: statement(p), By: user, At: now.UnixNano(),
+		Since: cmp.Or(p.Since, now).UnixNano(), Code: p.Code, By: user, At: now.UnixNano(),
 	}
-	accepted := shown(a)
 	if req.For != 0 {
 		a.Until = now.Add(req.For).UnixNano()
-		accepted = shown(a)
-	} else if !p.FromOtherVersion {
-		a.What = currentWording
+	} else {
+		a.Wording = currentWording
 	}
 	next := slices.DeleteFunc(slices.Clone(stored), func(o object.Acceptance) bool { return o.Key == a.Key || expired(o, now) })
 	if len(next) >= maxAcceptances {
@@ -151,7 +147,7 @@ func Accept(stored []object.Acceptance, all []Problem, req AcceptRequest, user s
 	if len(next) >= maxAcceptances {
 		return nil, Accepted{}, errkind.Errorf(errdefs.ErrConflict, "the swarm has reached the limit of %d acknowledged problems; undo one with 'skep status unack'", maxAcceptances)
 	}
-	return append(next, a), accepted, nil
+	return append(next, a), shown(a), nil
 }
 
 // Unaccept removes the acceptance with the given ID or kind. It returns the new list to store, and the removed

@@ -96,10 +96,6 @@ func TestAccept_OutlastsARewordingButNotAnotherReason(t *testing.T) {
 		p.What = "there is no gossip here"
 		return p
 	}
-	uncoded := func(p problems.Problem) problems.Problem {
-		p.Code = ""
-		return p
-	}
 	reporting := func(p problems.Problem) problems.Facts {
 		f := problemstest.Well()
 		f.Info.NodeID = "id2"
@@ -113,10 +109,6 @@ func TestAccept_OutlastsARewordingButNotAnotherReason(t *testing.T) {
 		{accepted: taken, present: reworded(taken)},
 		{accepted: reworded(taken), present: taken},
 		{accepted: reworded(taken), present: reworded(wrongKey), open: 1},
-		{accepted: uncoded(taken), present: taken},
-		{accepted: taken, present: uncoded(taken)},
-		{accepted: uncoded(taken), present: wrongKey, open: 1},
-		{accepted: uncoded(taken), present: uncoded(wrongKey), open: 1},
 	} {
 		stored, _, err := problems.Accept(nil, problems.All(reporting(tt.accepted)), problems.AcceptRequest{Problem: "gossip-off"}, "ann", problemstest.Now())
 		if err != nil {
@@ -130,13 +122,36 @@ func TestAccept_OutlastsARewordingButNotAnotherReason(t *testing.T) {
 	}
 }
 
+func TestAccept_FromAnotherWordingCoversTheOccurrence(t *testing.T) {
+	began := problemstest.Now().Add(-time.Hour)
+	reporting := func(reason string, since time.Time) problems.Facts {
+		f := problemstest.Well()
+		f.Info.NodeID = "id2"
+		p := problems.New("gossip-off", "", reason).WithSince(since)
+		f.Reports.Nodes = []problems.Report{{NodeID: "id1", Problems: problems.Shorten([]problems.Problem{p})}}
+		return f
+	}
+	stored, _, err := problems.Accept(nil, problems.All(reporting("the port is taken", began)), problems.AcceptRequest{Problem: "gossip-off"}, "ann", problemstest.Now())
+	if err != nil {
+		t.Fatal(err)
+	}
+	stored[0].Wording = 0
+	for since, wantOpen := range map[time.Time]int{began: 0, began.Add(time.Minute): 1} {
+		f := reporting("another program uses the port", since)
+		f.Accepted = stored
+		if open := problems.Find(f); len(open) != wantOpen {
+			t.Errorf("since %v: open are %+v", since, open)
+		}
+	}
+}
+
 func TestAccept_StoresWhatReleasedManagersCompare(t *testing.T) {
 	p := problems.Problem{Kind: "gossip-off", Node: "w", What: "node w: 2 ports are taken (reported 1m ago)"}
 	stored, _, err := problems.Accept(nil, []problems.Problem{p}, problems.AcceptRequest{Problem: "gossip-off"}, "ann", problemstest.Now())
 	if err != nil {
 		t.Fatal(err)
 	}
-	if a := stored[0]; a.Key != "be97a8ffbd1b1298310c1a65" || a.Statement != "95ef1da1089bad3a" {
+	if a := stored[0]; a.Key != "be97a8ffbd1b1298310c1a65" || a.Wording != 2 {
 		t.Errorf("stored %+v", a)
 	}
 }

@@ -43,8 +43,6 @@ type Problem struct {
 	Blocks bool `cbor:"-" json:"-"`
 	// Elsewhere is set if it is about a service that has left this node.
 	Elsewhere bool `cbor:"-" json:"-"`
-	// FromOtherVersion is set if the node that reports it runs another version, whose wording may differ.
-	FromOtherVersion bool `cbor:"-" json:"-"`
 }
 
 // Subject is the object that has a problem.
@@ -162,12 +160,8 @@ func (p Problem) foundBy(f Facts, node string) Problem {
 	return p.OnNode(node)
 }
 
-// Key identifies a problem for as long as it lasts. It has only letters and digits. A problem from a version without
-// kinds is identified by its text.
+// Key identifies a problem for as long as it lasts. It has only letters and digits.
 func (p Problem) Key() string {
-	if p.Kind == Unclassified {
-		return p.WordsKey()
-	}
 	sum := sha256.Sum256(fmt.Appendf(nil, "%q %q %q %q", p.Kind, p.Subject.Name, p.Subject.Part, p.Node))
 	return hex.EncodeToString(sum[:12])
 }

@@ -132,9 +132,6 @@ func (r Report) of(f Facts, n swarm.Node) (all []Problem) {
 		add(New(NodeUnreported, "", fmt.Sprintf(": its last report is %s old", age)).WithHint("skep status"))
 	}
 	for _, p := range r.Problems {
-		if p.Kind == "" {
-			p = unclassified(f, p)
-		}
 		if p.Kind == TunnelSilent && knownDown(f, p.Subject.Part) {
 			continue
 		}

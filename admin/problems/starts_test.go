@@ -87,10 +87,6 @@ func TestFind_AReportHasTheDataOfItsNode(t *testing.T) {
 	if want := (problems.Subject{Type: "service", Name: "web", Part: "80/tcp"}); p.Kind != "port-conflict" || p.Subject != want || p.Node != "m2" {
 		t.Errorf("got %+v", p)
 	}
-	f.Reports.Nodes[0].Problems = []problems.Problem{{What: sent[0].What}}
-	if old := only(t, f, time.Hour); old.Kind != "unclassified" || old.Severity != "warning" || old.What != p.What || old.Since.IsZero() || old.Key() != p.WordsKey() {
-		t.Errorf("from a version without kinds: %+v", old)
-	}
 }
 
 func TestFind_AScheduledJobIsAProblemUntilARunSucceeds(t *testing.T) {

@@ -105,7 +105,7 @@ var machineGroups = []group{
 		{
 			Kind: Unclassified, Severity: Warning, Subject: OfNode,
 			Sentence: "%s",
-			Meaning:  "A problem from a node whose version of Skep is too old to report the kind.",
+			Meaning:  "A problem whose kind is not known, such as a warning of a Docker server.",
 		},
 	}},
 	{title: "Problems that a node reports itself", kinds: []Definition{

@@ -186,7 +186,7 @@ func TestFind_ShowsEachNodesReportWithItsName(t *testing.T) {
 	full := []problems.Problem{{What: "the disk is full", Hint: "skep system df"}}
 	f.Reports.Nodes = []problems.Report{
 		{NodeID: "id1", Problems: full}, // the node's own facts are newer
-		{NodeID: "id2", Problems: []problems.Problem{{What: "service id-web: port 80 is in use"}, {What: "gina", Hint: "skep credentials revoke gina"}}},
+		{NodeID: "id2", Problems: []problems.Problem{{Subject: problems.Subject{Type: problems.OfService, Name: "id-web"}, What: "service id-web: port 80 is in use"}, {What: "gina", Hint: "skep credentials revoke gina"}}},
 		{NodeID: "id3", Problems: full, Age: time.Minute, Outdated: true, Silent: true},
 	}
 	var got []string

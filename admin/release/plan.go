@@ -243,10 +243,9 @@ func (p *planner) warnOfVariables() {
 	}
 	had := slices.Concat(slices.Collect(maps.Keys(kept.Values)), kept.Missing)
 	missing := slices.DeleteFunc(had, func(name string) bool { return !slices.Contains(p.want.Unset, name) })
-	_, supplied := object.SplitSupplied(kept.Missing)
 	for _, name := range slices.Sorted(slices.Values(missing)) {
 		question := ""
-		if slices.Contains(supplied[".env"], name) {
+		if slices.Contains(kept.Supplied[".env"], name) {
 			question = ": is .env missing?"
 		}
 		p.warn(warning.VariableDropped, name, "variable %s is not set, but was set for the last deploy%s", name, question)

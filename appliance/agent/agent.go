@@ -52,7 +52,7 @@ type Controller interface {
 	// Prepare pulls the image and creates the container.
 	Prepare(ctx context.Context) error
 	// Start starts the task, and returns when it is healthy and serves its ports. Like Wait it may
-	// return a [taskerr.RunningError], and also [taskerr.ErrFinished].
+	// return a [ready.RunningError], and also [taskerr.ErrFinished].
 	Start(ctx context.Context) error
 	// Wait returns when the task has ended: nil if it succeeded, else a [taskerr.ExitError].
 	Wait(ctx context.Context) error
@@ -144,7 +144,7 @@ type Agent struct {
 	workers map[string]*worker
 	node    object.NodeInfo
 	// unsent holds the statuses that the manager has not acknowledged, by task.
-	unsent map[string]swarm.TaskStatus
+	unsent map[string]object.TaskReport
 	// retained is true when Executor.Retain has succeeded.
 	retained bool
 	// truncated is true when the node's description was too large for the managers.
@@ -171,7 +171,7 @@ func New(cfg Config) *Agent {
 		leaving:       make(chan chan struct{}),
 		workers:       map[string]*worker{},
 		node:          object.NodeInfo{ID: cfg.NodeID},
-		unsent:        map[string]swarm.TaskStatus{},
+		unsent:        map[string]object.TaskReport{},
 		unsentChanged: make(chan struct{}, 1),
 		dirty:         make(chan struct{}, 1),
 		refresh:       make(chan struct{}, 1),
@@ -310,7 +310,7 @@ func (a *Agent) assignmentLocked(id string) (*object.Assignment, error) {
 }
 
 // setUnsent queues a task's new status for the manager, and has the file written.
-func (a *Agent) setUnsent(id string, s swarm.TaskStatus) {
+func (a *Agent) setUnsent(id string, s object.TaskReport) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.unsent[id] = s

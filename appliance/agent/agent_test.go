@@ -21,8 +21,8 @@ import (
 
 	"skep/appliance/agent"
 	"skep/appliance/wire"
-	"skep/exec/taskerr"
 	"skep/store/object"
+	"skep/store/object/ready"
 )
 
 // sealer shows tampering and hides the bytes from a plain search.
@@ -61,7 +61,7 @@ type runtime struct {
 	// status is that of every container. It may be nil.
 	status *swarm.ContainerStatus
 	// news has what running tasks learn of their containers. It may be nil.
-	news chan *taskerr.RunningError
+	news chan *ready.RunningError
 }
 
 func (r *runtime) note(call string) {
@@ -296,7 +296,7 @@ func TestAgent_LifeOfATask(t *testing.T) {
 // A running task keeps its state and its timestamp, whatever it says of its health or its ports.
 func TestAgent_ReportsNewsThatComeWhileTheLastAreOnTheirWay(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := &runtime{news: make(chan *taskerr.RunningError)}
+		r := &runtime{news: make(chan *ready.RunningError)}
 		m, stop := start(t, filepath.Join(t.TempDir(), "tasks"), r)
 		defer stop()
 		c := m.welcome()
@@ -309,9 +309,9 @@ func TestAgent_ReportsNewsThatComeWhileTheLastAreOnTheirWay(t *testing.T) {
 			return s
 		}
 
-		r.news <- &taskerr.RunningError{Message: "started", Trouble: "not healthy yet"}
+		r.news <- &ready.RunningError{Message: "started", Trouble: "not healthy yet"}
 		unhealthy := next()
-		r.news <- &taskerr.RunningError{Message: "started"}
+		r.news <- &ready.RunningError{Message: "started"}
 		synctest.Wait()
 		m.send(c, &wire.Message{Acknowledge: &wire.Acknowledge{Statuses: unhealthy.Sequence}})
 		if got := next().Tasks; len(got) != 1 || got[0].Status.Err != "" {

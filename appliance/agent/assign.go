@@ -98,9 +98,9 @@ func (a *Agent) reject(ctx context.Context, i item, cause error) {
 	if i.kind != object.KindTask || a.workers[i.key] != nil {
 		return
 	}
-	a.unsent[i.key] = swarm.TaskStatus{
+	a.unsent[i.key] = object.TaskReport{TaskStatus: swarm.TaskStatus{
 		Timestamp: time.Now(), State: swarm.TaskStateRejected, Message: "preparing",
 		Err: "this node cannot read the task: " + cause.Error(),
-	}
+	}}
 	pace.Signal(a.unsentChanged)
 }

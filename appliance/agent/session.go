@@ -86,8 +86,8 @@ type session struct {
 
 	// Owned by send.
 	sequence             uint64
-	inFlight             map[string]swarm.TaskStatus // statuses that were sent and not acknowledged
-	acknowledgedStatuses chan uint64                 // size 1: the last sequence that was acknowledged
+	inFlight             map[string]object.TaskReport // statuses that were sent and not acknowledged
+	acknowledgedStatuses chan uint64                  // size 1: the last sequence that was acknowledged
 
 	received  chan struct{}             // closed when receive has returned
 	swarm     chan *wire.Swarm          // size 1: the last one, for deliver

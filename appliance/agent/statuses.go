@@ -3,9 +3,8 @@ package agent
 import (
 	"reflect"
 
-	"github.com/moby/moby/api/types/swarm"
-
 	"skep/appliance/wire"
+	"skep/store/object"
 )
 
 // maxStatuses limits the statuses in one message.
@@ -40,7 +39,7 @@ func (s *session) nextStatuses() *wire.Statuses {
 	}
 	room := wire.MaxFrame / 2
 	s.sequence++
-	s.inFlight = map[string]swarm.TaskStatus{}
+	s.inFlight = map[string]object.TaskReport{}
 	out := &wire.Statuses{Sequence: s.sequence}
 	for id, status := range a.unsent {
 		next, size := wire.NewTaskStatus(id, status)

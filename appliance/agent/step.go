@@ -9,6 +9,7 @@ import (
 
 	"skep/exec/taskerr"
 	"skep/store/object"
+	"skep/store/object/ready"
 )
 
 // errIdle means that nothing is to be done until the desired state changes, errAgain that
@@ -29,8 +30,8 @@ var (
 //	    └──────────┴──────────┴─────────┴── desired shutdown → shutdown
 //
 // It returns the task's new status. The error is nil, [errIdle] or [errAgain].
-func step(ctx context.Context, t *object.Task, c Controller) (swarm.TaskStatus, error) {
-	s := t.Status
+func step(ctx context.Context, t *object.Task, c Controller) (object.TaskReport, error) {
+	s := t.Report()
 	if object.Ended(s.State) {
 		return s, errIdle
 	}
@@ -38,12 +39,13 @@ func step(ctx context.Context, t *object.Task, c Controller) (swarm.TaskStatus, 
 		if err := c.Shutdown(ctx); err != nil {
 			return keepState(s, err), errAgain
 		}
-		// The message goes on saying what the task has served, so that the leader asks no more of its successor.
-		message := object.ServedOf(s).AppendTo("shutdown")
-		if object.ServingOf(s).LacksPorts() {
-			message = s.Message
+		// The report goes on saying what the task has served, so that the leader asks no more of its successor.
+		stopped := end(ctx, s, swarm.TaskStateShutdown, "shutdown", c)
+		stopped.Served = s.Served
+		if object.ServingOf(s.TaskStatus).LacksPorts() {
+			stopped.Message = s.Message
 		}
-		return end(ctx, s, swarm.TaskStateShutdown, message, c), nil
+		return stopped, nil
 	}
 	switch s.State {
 	case swarm.TaskStateAssigned:
@@ -64,8 +66,8 @@ func step(ctx context.Context, t *object.Task, c Controller) (swarm.TaskStatus, 
 		return start(ctx, s, c)
 	case swarm.TaskStateRunning:
 		if err := c.Wait(ctx); err != nil {
-			if news, ok := errors.AsType[*taskerr.RunningError](err); ok {
-				s.Message, s.Err = news.Message, news.Trouble // the timestamp says since when it runs
+			if news, ok := errors.AsType[*ready.RunningError](err); ok {
+				s.Message, s.Served, s.Err = news.Message, news.Served, news.Trouble // the timestamp says since when it runs
 				return addContainerStatus(ctx, s, c), nil
 			}
 			return fail(ctx, s, swarm.TaskStateFailed, err, c)
@@ -77,16 +79,16 @@ func step(ctx context.Context, t *object.Task, c Controller) (swarm.TaskStatus, 
 }
 
 // start is the step of a task that is starting.
-func start(ctx context.Context, s swarm.TaskStatus, c Controller) (swarm.TaskStatus, error) {
+func start(ctx context.Context, s object.TaskReport, c Controller) (object.TaskReport, error) {
 	err := c.Start(ctx)
-	if news, starts := errors.AsType[*taskerr.StartingError](err); starts {
+	if news, starts := errors.AsType[*ready.StartingError](err); starts {
 		s.Message = news.Message
 		return addContainerStatus(ctx, s, c), nil
 	}
 	running := move(s, swarm.TaskStateRunning, "started")
-	switch news, runs := errors.AsType[*taskerr.RunningError](err); {
+	switch news, runs := errors.AsType[*ready.RunningError](err); {
 	case runs:
-		running.Message, running.Err = news.Message, news.Trouble
+		running.Message, running.Served, running.Err = news.Message, news.Served, news.Trouble
 	case errors.Is(err, taskerr.ErrFinished):
 		return end(ctx, s, swarm.TaskStateComplete, "finished", c), nil
 	case errors.Is(err, taskerr.ErrUnfit):
@@ -98,24 +100,25 @@ func start(ctx context.Context, s swarm.TaskStatus, c Controller) (swarm.TaskSta
 }
 
 // move returns the status of a task that enters a state.
-func move(s swarm.TaskStatus, state swarm.TaskState, message string) swarm.TaskStatus {
+func move(s object.TaskReport, state swarm.TaskState, message string) object.TaskReport {
 	s.Timestamp, s.State, s.Message, s.Err = time.Now(), state, message, ""
+	s.Served = object.Served{}
 	return s
 }
 
 // end returns the status of a task that enters a final state.
-func end(ctx context.Context, s swarm.TaskStatus, state swarm.TaskState, message string, c Controller) swarm.TaskStatus {
+func end(ctx context.Context, s object.TaskReport, state swarm.TaskState, message string, c Controller) object.TaskReport {
 	return addContainerStatus(ctx, move(s, state, message), c)
 }
 
 // keepState returns the same state, with the error that keeps it from changing.
-func keepState(s swarm.TaskStatus, err error) swarm.TaskStatus {
+func keepState(s object.TaskReport, err error) object.TaskReport {
 	if errors.Is(err, context.Canceled) {
 		return s
 	}
 	next := s
 	next.Timestamp, next.Err = time.Now(), err.Error()
-	if object.SameSentences(s, next) {
+	if object.SameSentences(s.TaskStatus, next.TaskStatus) {
 		return s
 	}
 	return next
@@ -123,12 +126,12 @@ func keepState(s swarm.TaskStatus, err error) swarm.TaskStatus {
 
 // fail ends the task in the given state, or has a temporary error retried. The message
 // stays that of the phase that failed, unless the container said why it ended.
-func fail(ctx context.Context, s swarm.TaskStatus, state swarm.TaskState, err error, c Controller) (swarm.TaskStatus, error) {
+func fail(ctx context.Context, s object.TaskReport, state swarm.TaskState, err error, c Controller) (object.TaskReport, error) {
 	if errors.Is(err, taskerr.ErrTemporary) || errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) {
 		return keepState(s, err), errAgain
 	}
 	s.Timestamp, s.State, s.Err = time.Now(), state, err.Error()
-	if object.ServingOf(s) == object.ServesNotYet {
+	if object.ServingOf(s.TaskStatus) == object.ServesNotYet {
 		s.Message = "starting"
 	}
 	s = addContainerStatus(ctx, s, c)
@@ -141,7 +144,8 @@ func fail(ctx context.Context, s swarm.TaskStatus, state swarm.TaskState, err er
 		cs.PID, cs.ExitCode = 0, exit.Code
 		s.ContainerStatus = &cs
 		if exit.Detail != "" {
-			s.Message = lastResponse(s).AppendTo(exit.Detail)
+			s.Message = exit.Detail
+			s.Served = lastResponse(s)
 		}
 	}
 	return s, nil
@@ -149,15 +153,15 @@ func fail(ctx context.Context, s swarm.TaskStatus, state swarm.TaskState, err er
 
 // lastResponse returns what a task that has failed goes on saying: only that it had not responded well. Its update
 // then fails, even after the monitor period.
-func lastResponse(s swarm.TaskStatus) object.Served {
-	if response := object.ServedOf(s).Response; response > object.RespondsWell {
+func lastResponse(s object.TaskReport) object.Served {
+	if response := s.Served.Response; response > object.RespondsWell {
 		return object.Served{Response: response}
 	}
 	return object.Served{}
 }
 
 // addContainerStatus adds the container's status, which the API shows.
-func addContainerStatus(ctx context.Context, s swarm.TaskStatus, c Controller) swarm.TaskStatus {
+func addContainerStatus(ctx context.Context, s object.TaskReport, c Controller) object.TaskReport {
 	cs, ports, err := c.Status(ctx)
 	if err != nil || cs == nil {
 		return s // the task may have no container

@@ -13,6 +13,7 @@ import (
 	"skep/exec/taskerr"
 	"skep/store/errkind"
 	"skep/store/object"
+	"skep/store/object/ready"
 )
 
 // script is a controller that answers as it is told, and notes what was called.
@@ -122,7 +123,29 @@ func TestStep_TellsOfTheContainer(t *testing.T) {
 		ContainerStatus: &swarm.ContainerStatus{ContainerID: "c", ExitCode: 3},
 		PortStatus:      swarm.PortStatus{Ports: []swarm.PortConfig{{PublishedPort: 80}}},
 	}
-	if diff := cmp.Diff(want, got); diff != "" {
+	if diff := cmp.Diff(object.TaskReport{TaskStatus: want}, got); diff != "" {
 		t.Errorf("status (-want +got):\n%s", diff)
+	}
+}
+
+func TestStep_KeepsWhatTheTaskHasServed(t *testing.T) {
+	well := object.Served{Ports: []uint16{80}, Response: object.RespondsWell}
+	broken := object.Served{Ports: []uint16{80}, Response: object.RespondsWithError}
+	crash := &taskerr.ExitError{Code: 1, Detail: object.LastLogLine + "bye"}
+	for name, tt := range map[string]struct {
+		desired      swarm.TaskState
+		err          error
+		before, want object.Served
+	}{
+		"it is stopped":            {desired: swarm.TaskStateShutdown, before: well, want: well},
+		"it finishes":              {desired: swarm.TaskStateRunning, before: well},
+		"it crashes":               {desired: swarm.TaskStateRunning, err: crash, before: well},
+		"it crashes after a fault": {desired: swarm.TaskStateRunning, err: crash, before: broken, want: object.Served{Response: broken.Response}},
+		"it serves something else": {desired: swarm.TaskStateRunning, err: &ready.RunningError{Served: broken}, before: well, want: broken},
+	} {
+		task := &object.Task{DesiredState: tt.desired, Status: swarm.TaskStatus{State: swarm.TaskStateRunning}, Served: tt.before}
+		if got, err := agent.Step(t.Context(), task, &script{err: tt.err}); err != nil || !got.Served.Equal(tt.want) {
+			t.Errorf("%s: got %+v, %v", name, got.Served, err)
+		}
 	}
 }

@@ -24,7 +24,7 @@ type worker struct {
 
 	mu         sync.Mutex // guards all below
 	assignment *object.Assignment
-	status     swarm.TaskStatus
+	status     object.TaskReport
 	removed    bool
 	interrupt  context.CancelFunc // cancels the current step; nil if a stop must not cancel it
 
@@ -32,7 +32,7 @@ type worker struct {
 }
 
 func newWorker(a *Agent, as *object.Assignment, data []byte) *worker {
-	return &worker{agent: a, wake: make(chan struct{}, 1), data: data, assignment: as, status: as.Task.Status}
+	return &worker{agent: a, wake: make(chan struct{}, 1), data: data, assignment: as, status: as.Task.Report()}
 }
 
 // update replaces the assignment if its desired state is higher: it never goes back.
@@ -62,7 +62,7 @@ func (w *worker) remove() {
 }
 
 // keep undoes remove for a task that has ended, and returns its status.
-func (w *worker) keep() swarm.TaskStatus {
+func (w *worker) keep() object.TaskReport {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.removed = false
@@ -83,7 +83,7 @@ func (w *worker) begin(ctx context.Context) (t object.Task, as *object.Assignmen
 	defer w.mu.Unlock()
 	as = w.assignment
 	t = *as.Task
-	t.Status = w.status
+	t.Status, t.Served = w.status.TaskStatus, w.status.Served
 	if w.removed {
 		t.DesiredState = swarm.TaskStateRemove
 	}
@@ -155,12 +155,12 @@ func (w *worker) stopRevived(ctx context.Context) {
 }
 
 // advance opens the task's controller if necessary, and makes one step.
-func (w *worker) advance(ctx context.Context, t *object.Task, as *object.Assignment) (swarm.TaskStatus, error) {
+func (w *worker) advance(ctx context.Context, t *object.Task, as *object.Assignment) (object.TaskReport, error) {
 	if object.Ended(t.Status.State) {
-		return t.Status, errIdle
+		return t.Report(), errIdle
 	}
 	if err := w.openController(as); err != nil {
-		s := t.Status
+		s := object.TaskReport{TaskStatus: t.Status}
 		s.Timestamp, s.Message, s.Err = time.Now(), "resolving controller failed", err.Error()
 		s.State = swarm.TaskStateRejected
 		if object.Rank(t.Status.State) >= object.Rank(swarm.TaskStateStarting) {
@@ -186,11 +186,12 @@ func (w *worker) removeTask(ctx context.Context, as *object.Assignment) error {
 }
 
 // set stores a new status and queues it for the manager.
-func (w *worker) set(s swarm.TaskStatus) {
+func (w *worker) set(s object.TaskReport) {
 	w.mu.Lock()
 	t, _ := wire.NewTaskStatus(w.assignment.Task.ID, s)
-	s = t.Status
-	same := w.status.State == s.State && object.SameSentences(w.status, s) && pidOf(w.status) == pidOf(s)
+	s = t.Report()
+	saysSame := object.SameSentences(w.status.TaskStatus, s.TaskStatus) && w.status.Served.Equal(s.Served)
+	same := w.status.State == s.State && saysSame && pidOf(w.status) == pidOf(s)
 	if !same {
 		w.status = s
 	}
@@ -207,14 +208,14 @@ func (w *worker) set(s swarm.TaskStatus) {
 
 // pidOf returns the process of a task's container, or 0. It changes, like the ports that the node has
 // chosen, when a user restarts the container.
-func pidOf(s swarm.TaskStatus) int {
+func pidOf(s object.TaskReport) int {
 	if s.ContainerStatus == nil {
 		return 0
 	}
 	return s.ContainerStatus.PID
 }
 
-func (w *worker) current() swarm.TaskStatus {
+func (w *worker) current() object.TaskReport {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.status
@@ -225,7 +226,7 @@ func (w *worker) task() *object.Task {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	t := *w.assignment.Task
-	t.Status = w.status
+	t.Status, t.Served = w.status.TaskStatus, w.status.Served
 	// An earlier version could not read these in the file, and the swarm's level may allow one. They are
 	// left out as soon as they have done their job.
 	rank := object.Rank(t.Status.State)

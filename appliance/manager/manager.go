@@ -83,8 +83,8 @@ func (m *Manager) Run(ctx context.Context) error {
 	if err := m.repair(ctx); err != nil {
 		return fmt.Errorf("start as leader: %w", err)
 	}
-	if err := keepRoutesOpen(ctx, m.cfg.Store); err != nil {
-		return fmt.Errorf("take over from an older leader: %w", err)
+	if err := m.migrate(ctx); err != nil {
+		return fmt.Errorf("start as leader: %w", err)
 	}
 	loops := []Loop{
 		OnStore("orchestrator", func(ctx context.Context, s store.Proposer) error { return orchestrator.Run(ctx, s, m.cfg.RollBack) }),

@@ -2,8 +2,6 @@ package notify
 
 import (
 	"maps"
-	"slices"
-	"strings"
 	"time"
 
 	"skep/admin/problems"
@@ -15,8 +13,7 @@ import (
 // problem, and decides when it has lasted long enough to be posted, and has been absent long enough to count as over.
 //
 // A notice is the stored record of a posted problem. It has the problem's key, which is made from its kind, subject
-// and node. A notice that an early version stored has a hash of the problem's text instead, the words key. It is
-// recognised too, so that an upgrade repeats no alert.
+// and node.
 
 const (
 	// lasting is how long a problem must be there before it is posted, and be absent before its end is.
@@ -38,8 +35,6 @@ type sighting struct {
 	visits int
 	// flaps is set if it has come back after its end.
 	flaps bool
-	// wordsKeys are the words keys of the texts that it has had; see [problems.Problem.WordsKey].
-	wordsKeys []string
 }
 
 // lasted reports whether the problem is worth a message.
@@ -96,10 +91,6 @@ func (h *history) observe(all []problems.Problem, unheard map[string]bool, now t
 			continue // a second problem with this key
 		}
 		s = s.again(h.now, now)
-		if p.What != s.problem.What && !slices.Contains(s.wordsKeys, p.WordsKey()) {
-			const most = 8
-			s.wordsKeys = append(s.wordsKeys[:min(len(s.wordsKeys), most-1)], p.WordsKey())
-		}
 		s.problem = p
 		h.seen[key] = s
 	}
@@ -114,33 +105,14 @@ func (h *history) observe(all []problems.Problem, unheard map[string]bool, now t
 	})
 }
 
-// keysOf returns the keys of the sightings that a notice is about. There can be two: while a
-// node changes its version, its problem is seen with a kind and without one.
-func (h *history) keysOf(n object.Notice) (keys []string) {
-	if !problems.IsWordsKey(n.Key) {
-		wordsKey := problems.Problem{What: n.What, Node: n.Node}.WordsKey()
-		return slices.DeleteFunc([]string{n.Key, wordsKey}, func(key string) bool { return h.seen[key].visits == 0 })
-	}
-	for key, s := range h.seen {
-		// A key of words can be the same for two subjects, such as the volumes 1db and 2db.
-		if slices.Contains(s.wordsKeys, n.Key) && strings.Contains(n.What, s.problem.Subject.Name) {
-			keys = append(keys, key)
-		}
-	}
-	slices.Sort(keys)
-	return keys
-}
-
-// ended reports whether a problem that was posted is known to be over. keys are from [history.keysOf].
-func (h *history) ended(n object.Notice, keys []string) bool {
+// ended reports whether a problem that was posted is known to be over.
+func (h *history) ended(n object.Notice) bool {
 	if _, ok := h.unheard[n.Node]; ok && problems.Reported(n.What, n.Node) {
 		return false // the node that found the problem is not reporting, so the absence says nothing
 	}
-	if len(keys) == 0 { // this manager has never seen it, which counts once it has watched long enough
+	s, wasSeen := h.seen[n.Key]
+	if !wasSeen { // this manager has never seen it, which counts once it has watched long enough
 		return h.now.Sub(h.began) >= lasting
 	}
-	return !slices.ContainsFunc(keys, func(key string) bool {
-		s := h.seen[key]
-		return h.now.Sub(s.last) < s.rest()
-	})
+	return h.now.Sub(s.last) >= s.rest()
 }

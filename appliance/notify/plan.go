@@ -48,15 +48,12 @@ func plan(h *history, n *object.Notifier) (c changes) {
 	var overflow []object.Notice
 	told := map[string]bool{}
 	for _, t := range n.Told {
-		keys := h.keysOf(t)
-		for _, key := range keys {
-			told[key] = true
-		}
+		told[t.Key] = true
 		switch {
 		case t.Key == overflowKey:
 			overflow = append(overflow, t)
-		case h.ended(t, keys):
-			c.ended = append(c.ended, h.endOf(t, keys))
+		case h.ended(t):
+			c.ended = append(c.ended, h.endOf(t))
 		default:
 			c.told = append(c.told, t)
 		}
@@ -70,7 +67,7 @@ func plan(h *history, n *object.Notifier) (c changes) {
 		p := problems.New(problems.TooManyProblems, "", maxTold).WithHint("skep status").WithSince(h.now)
 		c.begun = slices.Insert(c.begun, 0, entryOf(overflowKey, p))
 	case overflow != nil && !waiting && h.now.Sub(h.began) >= lasting:
-		c.ended = append(c.ended, h.endOf(overflow[0], nil))
+		c.ended = append(c.ended, h.endOf(overflow[0]))
 	default:
 		c.told = append(c.told, overflow...)
 	}
@@ -86,16 +83,18 @@ func noticeOf(e entry) object.Notice {
 	}}
 }
 
-// endOf returns the entry for the end of a posted problem. keys are from [history.keysOf].
-func (h *history) endOf(n object.Notice, keys []string) entry {
-	p := problems.Problem{What: n.What, Node: n.Node}.Classified()
-	switch a := n.About; {
-	case a != nil:
+// endOf returns the entry for the end of a posted problem.
+func (h *history) endOf(n object.Notice) entry {
+	p := problems.New(problems.Unclassified, n.Node, n.What).OnNode(n.Node)
+	switch s, wasSeen := h.seen[n.Key]; {
+	case n.About != nil:
+		a := n.About
 		p.Kind, p.Severity = problems.Kind(a.Kind), problems.Severity(a.Severity)
 		p.Subject = problems.Subject{Type: problems.SubjectType(a.Type), Name: a.Name, Part: a.Part}
-	case len(keys) > 0: // the swarm's format level was too low for the record to have them
-		seen := h.seen[keys[0]].problem
-		p.Kind, p.Severity, p.Subject = seen.Kind, seen.Severity, seen.Subject
+	case wasSeen: // the swarm's format level was too low for the record to have them
+		p.Kind, p.Severity, p.Subject = s.problem.Kind, s.problem.Severity, s.problem.Subject
+	case n.Node == "":
+		p.Subject.Type = problems.OfSwarm
 	}
 	return entryOf(n.Key, p.WithSince(time.Unix(0, n.Since)))
 }

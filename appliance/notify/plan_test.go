@@ -49,27 +49,6 @@ func TestPlan_TellsProblemsApartByTheirData(t *testing.T) {
 	}
 }
 
-func TestPlan_AChangeOfVersionPostsNothing(t *testing.T) {
-	withKind := diskFull(1)
-	without := problems.Problem{What: diskFull(2).What, Node: diskFull(2).Node}.Classified()
-	for name, tt := range map[string]struct {
-		key           string // in the record
-		before, after problems.Problem
-	}{
-		"the leader is updated":   {key: withKind.WordsKey(), before: withKind, after: withKind},
-		"the node is updated":     {key: without.Key(), before: without, after: withKind},
-		"the node is rolled back": {key: withKind.Key(), before: withKind, after: without},
-	} {
-		h, n := &history{}, &object.Notifier{Told: []object.Notice{{Key: tt.key, What: withKind.What, Node: "w1"}}}
-		if got := slices.Concat(posted(h, n, tt.before), posted(h, n, tt.after)); len(got) > 0 {
-			t.Errorf("%s: got %q", name, got)
-		}
-		if got := posted(h, n); !slices.Equal(got, []string{"ended disk-full w1"}) {
-			t.Errorf("%s: at its end, got %q", name, got)
-		}
-	}
-}
-
 func TestPlan_PostsWhatLastsAndItsEnd(t *testing.T) {
 	for name, tt := range map[string]struct {
 		present, unheard []span

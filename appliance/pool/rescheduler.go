@@ -39,20 +39,12 @@ func (a *agenda) follow(ch store.Changes) bool {
 	changed := func(kind object.Kind) bool {
 		return ch.All || slices.ContainsFunc(ch.Keys, func(k store.Key) bool { return k.Kind == kind })
 	}
-	// Reading the records means a look at every config, which the change of an ordinary one must not cost.
-	isRecord := func(k store.Key) bool {
-		if k.Kind != object.KindConfig {
-			return false
-		}
-		wasRecord := slices.ContainsFunc(a.records, func(r *object.PoolContainer) bool { return r.ID == k.ID })
-		return wasRecord || ch.Snapshot.PoolRecord(k.ID) != nil
-	}
-	if !changed(object.KindPoolContainer) && !slices.ContainsFunc(ch.Keys, isRecord) {
+	if !changed(object.KindPoolContainer) {
 		return changed(object.KindNode)
 	}
-	a.records = slices.Collect(ch.Snapshot.PoolRecords())
+	a.records = slices.Collect(ch.Snapshot.PoolContainers.All())
 	for id := range a.resting {
-		if ch.Snapshot.Get(object.KindPoolContainer, id) == nil && ch.Snapshot.Get(object.KindConfig, id) == nil {
+		if ch.Snapshot.Get(object.KindPoolContainer, id) == nil {
 			delete(a.resting, id)
 		}
 	}
@@ -115,8 +107,7 @@ func (o *outcomes) take() []outcome {
 	return list
 }
 
-// Reschedule is the leader's loop that replaces the containers of failed nodes. It also moves
-// records out of configs once the swarm's format level allows it. It returns when ctx ends.
+// Reschedule is the leader's loop that replaces the containers of failed nodes. It returns when ctx ends.
 func (p *Pool) Reschedule(ctx context.Context, s store.Proposer) error {
 	var steps sync.WaitGroup
 	defer steps.Wait()

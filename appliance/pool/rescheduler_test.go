@@ -1,8 +1,6 @@
 package pool
 
 import (
-	"context"
-	"errors"
 	"fmt"
 	"testing"
 	"time"
@@ -32,8 +30,8 @@ func TestAgenda_GivesARecordOneStepAtATime(t *testing.T) {
 	}
 	expect(0, "") // no timer without records
 	s.Write(t, func(tx *store.Tx) {
-		store.PutPoolRecord(tx, &object.PoolContainer{ID: "lost", Request: []byte("{}"), Current: at("down", "x")})
-		store.PutPoolRecord(tx, &object.PoolContainer{ID: "well", Request: []byte("{}"), Current: at("a", "y")})
+		tx.Create(&object.PoolContainer{ID: "lost", Request: []byte("{}"), Current: at("down", "x")})
+		tx.Create(&object.PoolContainer{ID: "well", Request: []byte("{}"), Current: at("a", "y")})
 	})
 	expect(time.Second, "lost next 5s")
 	expect(5*time.Second, "well next 10s")
@@ -43,41 +41,21 @@ func TestAgenda_GivesARecordOneStepAtATime(t *testing.T) {
 	expect(16*time.Second, "lost next 17s")
 }
 
-func TestReschedule_MovesRecordsOutOfConfigsWhenTheLevelIsRaised(t *testing.T) {
-	p, _ := newPool(t, "")
-	s := must(p.cfg.API.Swarm.Store(t.Context()))
-	write := func(do func(*store.Tx)) {
-		tx := store.Begin(s.Snapshot())
-		do(tx)
-		must(s.Propose(t.Context(), tx))
-	}
-	write(func(tx *store.Tx) {
-		store.PutPoolRecord(tx, &object.PoolContainer{ID: "id", Name: "box", Request: []byte("{}"), Role: "admin", Current: at("a", "1234"), Running: true})
+func TestRecord_IsNotWrittenAgainWithoutChanges(t *testing.T) {
+	s := swarmOf(t, "a")
+	s.Write(t, func(tx *store.Tx) {
+		tx.Create(&object.PoolContainer{ID: "id", Name: "box", Request: []byte("{}"), Role: "admin", Current: at("a", "1234"), Running: true})
 	})
-	write(func(tx *store.Tx) { tx.Create(&object.Cluster{ID: "swarm", Format: object.CurrentFormat}) })
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	defer cancel()
-	ended := make(chan error)
-	go func() { ended <- p.Reschedule(ctx, s) }()
-	for ch := s.Since(0); ch.Snapshot.PoolContainers.Len() == 0 && ctx.Err() == nil; ch = s.Since(0) {
-		_ = wait(ctx, ch.Changed, nil, time.Time{})
-	}
-	cancel()
-	if err := <-ended; !errors.Is(err, context.Canceled) {
-		t.Errorf("the loop ended with %v", err)
-	}
 	state := s.Snapshot()
-	rec := poolapi.RecordOf(state.PoolRecord("id"))
-	if state.Configs.Len() != 0 || rec == nil || rec.Current != at("a", "1234") {
-		t.Fatalf("%d configs, and the record %+v", state.Configs.Len(), rec)
-	}
+	stored, _ := state.PoolContainers.Get("id")
+	rec := poolapi.RecordOf(stored)
 	rec.Replaced = []object.Instance{}
 	if err := rec.Save(t.Context(), s); err != nil || s.Snapshot().Index != state.Index {
 		t.Errorf("a record without changes is written again: %v", err)
 	}
 }
 
-func TestAgenda_FollowsOnlyTheConfigsThatAreRecords(t *testing.T) {
+func TestAgenda_FollowsTheRecords(t *testing.T) {
 	s, a := swarmOf(t, "a", "down"), agenda{}
 	a.follow(s.Since(0))
 	for _, tt := range []struct {
@@ -87,7 +65,7 @@ func TestAgenda_FollowsOnlyTheConfigsThatAreRecords(t *testing.T) {
 		records int
 	}{
 		{name: "a new record", follows: true, records: 1, change: func(tx *store.Tx) {
-			store.PutPoolRecord(tx, &object.PoolContainer{ID: "box", Request: []byte("{}")})
+			tx.Create(&object.PoolContainer{ID: "box", Request: []byte("{}")})
 		}},
 		{name: "an ordinary config", follows: false, records: 1, change: func(tx *store.Tx) {
 			c := new(object.Config)
@@ -95,7 +73,7 @@ func TestAgenda_FollowsOnlyTheConfigsThatAreRecords(t *testing.T) {
 			tx.Create(c)
 		}},
 		{name: "a removed record", follows: true, records: 0, change: func(tx *store.Tx) {
-			store.DeletePoolRecord(tx, tx.Base().PoolRecord("box"))
+			tx.Delete(tx.Base().Get(object.KindPoolContainer, "box"))
 		}},
 	} {
 		before := s.Snapshot().Index

@@ -14,6 +14,7 @@ import (
 
 	"skep/pki/identity"
 	"skep/store/errkind"
+	"skep/store/migration"
 	"skep/store/object"
 )
 
@@ -163,7 +164,8 @@ type Statuses struct {
 	Tasks    []TaskStatus
 }
 
-// TaskStatus is the status of one task.
+// TaskStatus is the report of one task, in the form of the base level: a node does not know whether its leader reads
+// another. Use [NewTaskStatus] and [TaskStatus.Report].
 type TaskStatus struct {
 	ID     string
 	Status swarm.TaskStatus
@@ -272,9 +274,10 @@ func (m *Message) check() error {
 	return nil
 }
 
-// Pack encodes an object into an item.
+// Pack encodes an object into an item. It uses the forms of the base level, whatever level the swarm has: a worker may run
+// the previous release, or go back to it with the items in its task file.
 func Pack(o object.Object) (Item, error) {
-	data, err := Encode(o)
+	data, err := Encode(migration.Lower(o, object.BaseFormat))
 	if err != nil {
 		return Item{}, fmt.Errorf("encode %s %s: %w", o.Kind(), o.Key(), err)
 	}
@@ -293,6 +296,7 @@ func (i Item) Unpack() (object.Object, error) {
 	if o.Key() != i.Key {
 		return nil, fmt.Errorf("decode %s %s: the data contains a different object, %s", i.Kind, i.Key, o.Key())
 	}
+	migration.Raise(o)
 	return o, nil
 }
 

@@ -95,7 +95,7 @@ const maxPorts = 256
 func (s *Statuses) prune() error {
 	for i, t := range s.Tasks {
 		if len(t.Status.Message) > maxText || len(t.Status.Err) > maxText || len(t.Status.PortStatus.Ports) > maxPorts {
-			s.Tasks[i], _ = NewTaskStatus(t.ID, t.Status)
+			s.Tasks[i], _ = NewTaskStatus(t.ID, t.Report())
 		}
 	}
 	return keep(&s.Tasks, func(t *TaskStatus) error {

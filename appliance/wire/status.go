@@ -8,6 +8,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/store/labelspec"
+	"skep/store/migration"
 	"skep/store/object"
 )
 
@@ -21,7 +22,8 @@ const (
 // NewTaskStatus returns a task's status in a form that every manager accepts. A status
 // that managers could not read would be sent again and again and hold up all others.
 // size is its size in a frame.
-func NewTaskStatus(id string, s swarm.TaskStatus) (t TaskStatus, size int) {
+func NewTaskStatus(id string, r object.TaskReport) (t TaskStatus, size int) {
+	s := migration.LowerStatus(r)
 	s.Message, s.Err = shorten(s.Message), shorten(s.Err)
 	t = TaskStatus{ID: id, Status: s}
 	size, err := t.readable()
@@ -38,6 +40,9 @@ func NewTaskStatus(id string, s swarm.TaskStatus) (t TaskStatus, size int) {
 	}
 	return t, size
 }
+
+// Report returns what the node has reported.
+func (t TaskStatus) Report() object.TaskReport { return migration.RaiseStatus(t.Status) }
 
 // readable checks that a manager can decode the status, and returns its encoded size.
 func (t TaskStatus) readable() (size int, err error) {

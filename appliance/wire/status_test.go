@@ -1,7 +1,9 @@
 package wire_test
 
 import (
+	"errors"
 	"math/rand/v2"
+	"reflect"
 	"strings"
 	"testing"
 	"time"
@@ -46,7 +48,7 @@ func TestNewTaskStatus_IsReadable(t *testing.T) {
 	for seed := range uint64(300) {
 		r := rand.New(rand.NewPCG(seed, 1)) //nolint:gosec // a property is tried, not a secret made
 		want := randomStatus(r)
-		told, size := wire.NewTaskStatus("t1", want)
+		told, size := wire.NewTaskStatus("t1", object.TaskReport{TaskStatus: want})
 		b, err := send(&wire.Message{Statuses: &wire.Statuses{Sequence: 1, Tasks: []wire.TaskStatus{told}}})
 		if err != nil {
 			t.Fatalf("seed %d: %v", seed, err)
@@ -80,5 +82,23 @@ func TestReceive_TakesTextsThatAreNotUTF8(t *testing.T) {
 	}
 	if want := "caf? ??? 木"; m.Error.Text != want {
 		t.Errorf("got %q, want %q", m.Error.Text, want)
+	}
+}
+
+// The other node may run 1.2.0 at any level, and refuses a field that it does not know.
+func TestServed_TravelsInTheStatusMessage(t *testing.T) {
+	const text = "started; serves: 80"
+	task := &object.Task{ID: "t1", Status: swarm.TaskStatus{Message: "started"}, Served: object.Served{Ports: []uint16{80}}}
+	told, _ := wire.NewTaskStatus(task.ID, task.Report())
+	if told.Status.Message != text || !reflect.DeepEqual(told.Report(), task.Report()) {
+		t.Errorf("the report is sent as %+v, and read as %+v", told, told.Report())
+	}
+	item, err := wire.Pack(task)
+	var sent object.Task
+	if err = errors.Join(err, object.Decode(item.Data, &sent)); err != nil || sent.Status.Message != text || !sent.Served.IsZero() {
+		t.Errorf("the task is sent as %+v, %v", sent, err)
+	}
+	if got, err := item.Unpack(); err != nil || !reflect.DeepEqual(got, task) {
+		t.Errorf("the task is read as %+v, %v", got, err)
 	}
 }

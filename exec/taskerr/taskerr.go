@@ -34,17 +34,3 @@ var ErrUnfit = errors.New("this node cannot run the task")
 
 // ErrFinished is the error of a task whose container has ended with 0 before the task was running.
 var ErrFinished = errors.New("its container has finished")
-
-// RunningError is no failure. It says that a task runs, and gives its status a message.
-type RunningError struct {
-	Message string
-	// Trouble is the error that the status shows while the task runs, if any.
-	Trouble string
-}
-
-func (r *RunningError) Error() string { return r.Message }
-
-// StartingError is no failure either. It gives a task that is still starting a message.
-type StartingError struct{ Message string }
-
-func (s *StartingError) Error() string { return s.Message }

@@ -246,7 +246,7 @@ func (c *Controller) unhealthy(ctx context.Context) error {
 
 // Wait blocks until the container ends: nil when it exited with 0, an
 // *taskerr.ExitError otherwise. A container that becomes unhealthy is stopped.
-// It returns early, with a *taskerr.RunningError, when the container serves other ports than it did,
+// It returns early, with a *ready.RunningError, when the container serves other ports than it did,
 // has another health that is only reported, or was restarted.
 func (c *Controller) Wait(ctx context.Context) error {
 	c.rememberFolders(ctx)

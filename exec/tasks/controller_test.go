@@ -27,6 +27,7 @@ import (
 	"skep/store/labelspec"
 	"skep/store/needs"
 	"skep/store/object"
+	"skep/store/object/ready"
 )
 
 // box is a container that runs in this process, as far as sockets tell.
@@ -226,7 +227,7 @@ func start(t *testing.T, c *Controller) error {
 	t.Helper()
 	began := time.Now()
 	err := c.Start(t.Context())
-	if _, waits := errors.AsType[*taskerr.StartingError](err); waits != (time.Since(began) >= nameAfter) || time.Since(began) > time.Second {
+	if _, waits := errors.AsType[*ready.StartingError](err); waits != (time.Since(began) >= nameAfter) || time.Since(began) > time.Second {
 		t.Errorf("after %v: %v", time.Since(began), err)
 	} else if waits {
 		return c.Start(t.Context())
@@ -235,7 +236,7 @@ func start(t *testing.T, c *Controller) error {
 }
 
 func runs(err error) bool {
-	_, news := errors.AsType[*taskerr.RunningError](err)
+	_, news := errors.AsType[*ready.RunningError](err)
 	return err == nil || news
 }
 
@@ -338,13 +339,13 @@ func TestStart_LeavesATaskRunningWhoseHealthIsOnlyReported(t *testing.T) {
 			b.health = func() container.HealthStatus { return state }
 			c := controller(t, b, 1)
 			c.a.Revision.Service.Labels = map[string]string{labelspec.Health: labelspec.HealthReport}
-			if news, runs := errors.AsType[*taskerr.RunningError](c.Start(t.Context())); !runs || news.Trouble != want || !b.state.Running {
+			if news, runs := errors.AsType[*ready.RunningError](c.Start(t.Context())); !runs || news.Trouble != want || !b.state.Running {
 				t.Fatalf("%s: got %+v, runs: %t", state, news, b.state.Running)
 			}
 			if again := c.reportHealth(t.Context(), state); again != nil {
 				t.Errorf("%s is news twice: %v", state, again)
 			}
-			if news, ok := errors.AsType[*taskerr.RunningError](c.reportHealth(t.Context(), container.Healthy)); !ok || news.Trouble != "" {
+			if news, ok := errors.AsType[*ready.RunningError](c.reportHealth(t.Context(), container.Healthy)); !ok || news.Trouble != "" {
 				t.Errorf("after %s, health is reported as %+v", state, news)
 			}
 		})

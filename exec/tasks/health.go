@@ -23,7 +23,7 @@ func (c *Controller) onlyReportsHealth() bool {
 }
 
 // reportHealth reports a change in the health of a running task's container. A controller can change a task's status
-// only by returning, so the new health is returned as a taskerr.RunningError, which does not end the task. It returns
+// only by returning, so the new health is returned as a ready.RunningError, which does not end the task. It returns
 // nil if the health is unchanged, even if a failing check has printed other output.
 func (c *Controller) reportHealth(ctx context.Context, state container.HealthStatus) error {
 	health := object.ReasonNone

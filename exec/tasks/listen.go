@@ -66,7 +66,7 @@ func hearingOf(t *object.Task) (h hearing) {
 	if serving := object.ServingOf(t.Status); serving.LacksPorts() {
 		h.serving = serving
 	}
-	h.served = object.ServedOf(t.Status)
+	h.served = t.Served
 	h.probe.response = h.served.Response
 	if reason := object.ReasonOf(t.Status); reason.LacksHealth() {
 		h.health = reason
@@ -77,11 +77,21 @@ func hearingOf(t *object.Task) (h hearing) {
 
 // news returns the error by which a running task gets what was heard into its status.
 func (h *hearing) news() error {
-	return &taskerr.RunningError{Message: h.served.AppendTo(h.serving.Message()), Trouble: h.trouble}
+	return &ready.RunningError{Message: h.serving.Message(), Served: h.reported(), Trouble: h.trouble}
+}
+
+// reported returns what the task's report says that it serves. The successor of a task that lacks ports is held to less
+// anyway, so only a bad response is worth reporting then.
+func (h *hearing) reported() object.Served {
+	lacksOnlyPorts := h.serving == object.ServesSomePorts && h.served.Response <= object.RespondsWell
+	if h.serving == object.ServesNoPorts || lacksOnlyPorts {
+		return object.Served{}
+	}
+	return h.served
 }
 
 // awaitServing returns when the container meets its demands, or has ended. Its error is temporary,
-// or a *taskerr.StartingError, if it only has news of what the container lacks.
+// or a *ready.StartingError, if it only has news of what the container lacks.
 func (c *Controller) awaitServing(ctx context.Context, config *container.Config) error {
 	d := c.demands(config)
 	if len(d.ports)+len(d.before) == 0 || d.healthy && len(d.needs)+len(d.checks) == 0 {
@@ -124,7 +134,7 @@ func (c *Controller) awaitServing(ctx context.Context, config *container.Config)
 		}
 		if d.named && !c.heard.saidNotYet && time.Since(c.heard.began) >= nameAfter {
 			c.heard.saidNotYet = true
-			return &taskerr.StartingError{Message: object.ServesNotYet.Message()}
+			return &ready.StartingError{Message: object.ServesNotYet.Message()}
 		}
 		if !isLate {
 			wait = min(wait, left)
@@ -211,11 +221,11 @@ func (d *demands) unmet(ctx context.Context, box ServingContainer, open Sockets)
 
 // announce returns the error by which a running task gets another message, or nil if it has that.
 func (c *Controller) announce(d *demands, open Sockets, response object.Response) error {
-	before := c.heard.served.AppendTo(c.heard.serving.Message())
+	servingBefore, servedBefore := c.heard.serving, c.heard.reported()
 	c.heard.serving = d.serving(open)
 	listening := open.Listening()
 	c.heard.served = object.Served{Ports: listening, IsClosed: d.exposesAny && len(listening) == 0, Response: response}
-	if c.heard.served.AppendTo(c.heard.serving.Message()) == before {
+	if c.heard.serving == servingBefore && c.heard.reported().Equal(servedBefore) {
 		return nil
 	}
 	return c.heard.news()

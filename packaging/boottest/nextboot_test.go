@@ -6,14 +6,14 @@ import (
 	"skep/appliance/e2e/nodetest"
 )
 
-// TestImage_RefusesABootThatWouldFail updates the only manager from an earlier release. It then tries to go back above
+// TestImage_RefusesABootThatWouldFail updates the only manager from the previous release. It then tries to go back above
 // that release's format level, and to do without the disk of its volumes.
 func TestImage_RefusesABootThatWouldFail(t *testing.T) {
 	needsVM(t)
 	t.Parallel()
 	const disks = "disks: [{path: /dev/vdb, mount: /var/lib/skep/volumes}]\n"
 	dir, api := t.TempDir(), port(t)
-	o, disk := newOperator(t, api), unpack(t, releasedImage(t, nodetest.LowerLevelRelease))
+	o, disk := newOperator(t, api), unpack(t, releasedImage(t, nodetest.PreviousRelease))
 	o.lines += tool(t, o.dir, o.binary, "os", "key", "key") + disks
 	o.writeNodeFile(disk + "@@1M")
 	update := o.nextUpdate()
@@ -23,8 +23,8 @@ func TestImage_RefusesABootThatWouldFail(t *testing.T) {
 	m.until("Ready +Active +Leader", o.skep("node", "ls"))
 	m.once("Restarting", o.skep("os", "update", "--detach", update))
 	m.until("B +next +runs", o.skep("os", "status"))
-	m.until("swarm has format level 6", o.skep("swarm", "level", "--raise"))
-	m.once("(?s)format level 6, and that system reads levels up to 5.*--force", failing(o.skep("os", "rollback")))
+	m.until("swarm has format level 7", o.skep("swarm", "level", "--raise"))
+	m.once("(?s)format level 7, and that system reads levels up to 6.*--force", failing(o.skep("os", "rollback")))
 
 	nodetest.BusyboxArchive(t, dir+"/busybox.tar")
 	m.once("busybox", o.skep("load", "-i", dir+"/busybox.tar"))

@@ -37,17 +37,18 @@ func leaves() []string {
 // is also a wall: a package without one shares its parent's.
 func may() map[string][]string {
 	return map[string][]string{
-		"":             {"appliance", "admin/cli", "exec/reexec"},
-		"pki":          {},
-		"store/object": {},
-		"store":        {"pki/seal"},
-		"net":          {},
-		"exec":         {},
+		"":                {"appliance", "admin/cli", "exec/reexec"},
+		"pki":             {},
+		"store/object":    {},
+		"store/migration": {"store/object"},
+		"store":           {"pki/seal"},
+		"net":             {},
+		"exec":            {},
 		// It alone knows the swarm's objects: it makes containers of tasks.
 		"exec/tasks": {"store/object", "exec"},
 		// Every container's start pays for what exec/reexec imports.
 		"exec/reexec":    {"exec/shim"},
-		"appliance/wire": {"store/object", "pki", "admin/osimage"},
+		"appliance/wire": {"store/object", "store/migration", "pki", "admin/osimage"},
 		// Its messages have the roles and pieces of the volumes' rules.
 		"appliance/wire/volumerpc": {"appliance/wire", "store/object", "store/volumes", "pki", "net/lease"},
 		"appliance/boot":           {"admin/config", "admin/osimage", "appliance/nodefile", "net/link"},
@@ -69,7 +70,7 @@ func may() map[string][]string {
 		// It refuses at the deploy what a node's engine would refuse.
 		"admin/engine/swarmapi": {"admin", "store", "pki", "exec/runspec"},
 		// The command line links docker/cli: only main may pay for it.
-		"admin/cli": {"admin/api", "admin/compose", "admin/config", "admin/dashboard", "admin/dockerraft", "admin/mounts", "admin/osimage", "admin/problems", "admin/release", "admin/rights", "store/cron", "store/object", "pki"},
+		"admin/cli": {"admin/api", "admin/compose", "admin/config", "admin/dashboard", "admin/dockerraft", "admin/mounts", "admin/osimage", "admin/problems", "admin/release", "admin/rights", "store/cron", "store/migration", "store/object", "pki"},
 		// The command line has them, too.
 		"admin/release":  {"admin/api", "store/object"},
 		"admin/mounts":   {"admin/api", "admin/compose", "admin/release", "store/object"},

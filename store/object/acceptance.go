@@ -4,13 +4,14 @@ package object
 // Package admin/problems decides whether an acceptance still covers a problem. All times are Unix nanoseconds.
 type Acceptance struct {
 	// Key identifies the problem. Kind, What and Node are its kind, its text and its node when it was accepted.
-	// Without a time limit, What may instead name the wording from which Code and Statement were made.
 	Key              string
 	Kind, What, Node string
 	// Since is when the problem began, and Code its code. They show whether it has ended and returned, or has changed.
 	Since int64
 	Code  string `cbor:",omitempty"`
-	// Statement is a hash of its text without the numbers, for where there is no code.
+	// Wording is the version of the problems' texts from which Code was made. It is 0 if Code is not to be compared.
+	Wording int `cbor:",omitempty" format:"7" lowered:"text"`
+	// Statement is not used. Stored acceptances may have it.
 	Statement string
 	// By is the user, and At when the user accepted it.
 	By string

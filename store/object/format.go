@@ -16,7 +16,8 @@ import (
 //
 // Decoding is strict, so a manager stops at a kind or field that it does not know. The swarm
 // therefore has a level, and stores nothing above it. A field that is new in a level has the tag
-// format:"LEVEL" and is omitted while it is empty; a new kind has that tag on its ID.
+// format:"LEVEL" and is omitted while it is empty; a new kind has that tag on its ID. A field that also has
+// the tag lowered can be used at any level, because package migration gives it another form below its own.
 type Format uint
 
 const (
@@ -24,7 +25,7 @@ const (
 	// State of a lower level still opens, and gets this one with the first change.
 	BaseFormat Format = 6
 	// CurrentFormat is the highest level that this program can decode.
-	CurrentFormat Format = 6
+	CurrentFormat Format = 7
 )
 
 // WithFormat returns a copy of a node's engine labels that reports [CurrentFormat].
@@ -118,9 +119,11 @@ func lower(v reflect.Value, level Format) {
 	}
 }
 
+// levelOf returns the level that a swarm must have to store a field.
 func levelOf(f reflect.StructField) Format {
 	text, tagged := f.Tag.Lookup("format")
-	if !tagged {
+	_, isLowered := f.Tag.Lookup("lowered")
+	if !tagged || isLowered {
 		return BaseFormat
 	}
 	level, err := strconv.ParseUint(text, 10, 16)

@@ -136,10 +136,6 @@ func (n *Node) SetSpec(spec swarm.NodeSpec) {
 	n.Spec = spec
 	n.Spec.Labels = maps.Clone(spec.Labels)
 	n.Homes = nil
-	n.takeHomesFromLabels()
-}
-
-func (n *Node) takeHomesFromLabels() {
 	for key, value := range n.Spec.Labels {
 		if h, ok := homeOfLabel(key, value); ok {
 			n.SetHome(h)

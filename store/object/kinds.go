@@ -106,6 +106,7 @@ func (t *Task) Clone() Object {
 	c.Ports = slices.Clone(t.Ports)
 	c.Networks = cloneTaskNetworks(t.Networks)
 	c.Volumes = slices.Clone(t.Volumes)
+	c.Served.Ports = slices.Clone(t.Served.Ports)
 	if t.Await != nil {
 		c.Await = deepCopy(t.Await)
 	}

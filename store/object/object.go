@@ -250,11 +250,8 @@ type Service struct {
 	Rebalance int64 `cbor:",omitempty"`
 	// Order and PreviousOrder are the order of start for Spec and PreviousSpec, or nil.
 	Order, PreviousOrder *StartOrder `cbor:",omitempty"`
-	// RouteOptions is set if a route has a label that the proxy of level 3 lacks, so that no leader of
-	// that level meets one.
-	RouteOptions bool `cbor:",omitempty"`
-	// RouteDelivery is the same for the labels that the proxy of level 4 lacks.
-	RouteDelivery bool `cbor:",omitempty"`
+	// RouteOptions and RouteDelivery are not used. Stored services may have them.
+	RouteOptions, RouteDelivery bool `cbor:",omitempty"`
 	// AuthPaths has, by URL of forward authentication, the path of a route that has answered it and was
 	// removed. A route with a shorter path is not asked in its place.
 	AuthPaths map[string]string `cbor:",omitempty"`
@@ -331,12 +328,14 @@ type Task struct {
 	// node with fewer tasks.
 	Rebalanced bool `cbor:"18,keyasint,omitempty"`
 	// Reason and Serving are what the sentences of Status say. Change them together, with
-	// [Task.SetStatus], [Task.Explain] or [Task.SetServing].
+	// [Task.SetReport], [Task.Explain] or [Task.SetServing].
 	Reason  Reason  `cbor:"19,keyasint,omitempty"`
 	Serving Serving `cbor:"20,keyasint,omitempty"`
 	// OwnsNames is set if the names of the service are to resolve to the task's own addresses inside its
 	// container. Like Await, it is only in the copy that is sent to the task's node.
 	OwnsNames bool `cbor:"21,keyasint,omitempty"`
+	// Served is part of what the task's node reports: see [Task.SetReport].
+	Served Served `cbor:"22,keyasint,omitempty" format:"7" lowered:"text"`
 }
 
 // Secret is a secret with its data.

@@ -2,7 +2,6 @@ package object
 
 import (
 	"encoding/json"
-	"strings"
 	"time"
 
 	"github.com/moby/moby/api/types/swarm"
@@ -17,8 +16,7 @@ const PoolPrefix = "pool/"
 
 // PoolContainer is the record of a container of the pool that is rescheduled when its node fails.
 //
-// It has a second form, a config with the record in JSON. The API shows that form, and the first
-// releases stored it.
+// The API shows it as a config with the record in JSON.
 type PoolContainer struct {
 	// ID stays the same when the container is replaced. The container has it as a label.
 	ID string
@@ -59,8 +57,8 @@ func (p *PoolContainer) Metadata() *swarm.Meta { return &p.Meta }
 // Clone implements [Object].
 func (p *PoolContainer) Clone() Object { return deepCopy(p) }
 
-// poolData is the data of the config. Released versions read and write these fields.
-type poolData struct {
+// PoolData is the data of a [PoolContainer] as a config.
+type PoolData struct {
 	ID, Name, Platform string
 	Request            json.RawMessage
 	Minor              int
@@ -82,23 +80,9 @@ func (p *PoolContainer) Config() *Config {
 		c.CreatedAt = p.Since
 	}
 	c.Spec.Name, c.Spec.Labels = p.ConfigName(), p.Labels
-	c.Spec.Data, _ = json.Marshal(poolData{ // the request is valid JSON
+	c.Spec.Data, _ = json.Marshal(PoolData{ // the request is valid JSON
 		ID: p.ID, Name: p.Name, Platform: p.Platform, Request: p.Request, Minor: p.Minor, Role: p.Role,
 		Current: p.Current, Running: p.Running, Starting: p.Starting, Replaced: p.Replaced, Error: p.Error,
 	})
 	return c
-}
-
-// PoolContainer returns the record that a config holds, at the config's version. It is nil for a
-// config of a user.
-func (c *Config) PoolContainer() *PoolContainer {
-	var d poolData
-	if !strings.HasPrefix(c.Spec.Name, PoolPrefix) || json.Unmarshal(c.Spec.Data, &d) != nil {
-		return nil
-	}
-	return &PoolContainer{
-		ID: c.ID, Meta: c.Meta, Since: c.CreatedAt, Labels: c.Spec.Labels,
-		Name: d.Name, Platform: d.Platform, Request: d.Request, Minor: d.Minor, Role: d.Role,
-		Current: d.Current, Running: d.Running, Starting: d.Starting, Replaced: d.Replaced, Error: d.Error,
-	}
 }

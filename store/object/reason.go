@@ -54,12 +54,25 @@ func (r Reason) InDoubt() bool { return r == ReasonSilent || r == ReasonDoubtful
 // LacksHealth reports whether the task runs without having passed its health check.
 func (r Reason) LacksHealth() bool { return r == ReasonUnchecked || r == ReasonUnhealthy }
 
-// SetStatus stores a status as a node reports it, and derives Reason and Serving from its texts.
-func (t *Task) SetStatus(s swarm.TaskStatus) {
-	t.Status = s
-	t.Reason = ReasonOf(s)
-	t.Serving = ServingOf(s)
+// TaskReport is what a node reports of a task: Docker's status, and what that has no place for.
+type TaskReport struct {
+	swarm.TaskStatus
+	Served Served
 }
+
+// Report returns the task's last report.
+func (t *Task) Report() TaskReport { return TaskReport{TaskStatus: t.Status, Served: t.Served} }
+
+// SetReport stores a report, and derives Reason and Serving from its texts.
+func (t *Task) SetReport(r TaskReport) {
+	t.Status = r.TaskStatus
+	t.Served = r.Served
+	t.Reason = ReasonOf(r.TaskStatus)
+	t.Serving = ServingOf(r.TaskStatus)
+}
+
+// SetStatus is [Task.SetReport] for a task that is not known to serve anything.
+func (t *Task) SetStatus(s swarm.TaskStatus) { t.SetReport(TaskReport{TaskStatus: s}) }
 
 // Explain sets a task's reason, and writes the matching texts into its status. detail is appended to the reason's fixed
 // error text, if it has one.
@@ -72,6 +85,7 @@ func (t *Task) Explain(r Reason, detail string) {
 	if message != "" {
 		t.Status.Message = message
 		t.Serving = ServesAsAsked
+		t.Served = Served{}
 	}
 	t.Status.Err = fixed + detail
 }
@@ -79,7 +93,7 @@ func (t *Task) Explain(r Reason, detail string) {
 // SetServing records what a running task serves.
 func (t *Task) SetServing(s Serving) {
 	t.Serving = s
-	t.Status.Message = ServedOf(t.Status).AppendTo(s.Message())
+	t.Status.Message = s.Message()
 }
 
 // sentencesOf returns the fixed texts of a reason: its status message, and the beginning of its error. Either may be

@@ -34,19 +34,3 @@ func TestReasonOf_KnowsTheSentencesOfReleasedVersions(t *testing.T) {
 		}
 	}
 }
-
-func TestMigrate_DerivesReasonsFromTheStatus(t *testing.T) {
-	reasons := []object.Reason{object.ReasonNone, object.ReasonSilent, object.ReasonDoubtful, object.ReasonFailsRequests, object.ReasonEvicted, object.ReasonDisplaced}
-	for _, serving := range []object.Serving{object.ServesAsAsked, object.ServesSomePorts, object.ServesNoPorts, object.ServesRequests} {
-		for _, reason := range reasons {
-			task := &object.Task{Status: swarm.TaskStatus{State: swarm.TaskStateRunning}}
-			task.SetServing(serving)
-			task.Explain(reason, "")
-			stored := &object.Task{Status: task.Status}
-			object.Migrate(stored)
-			if stored.Reason != task.Reason || stored.Serving != task.Serving {
-				t.Errorf("%+v became %+v", task, stored)
-			}
-		}
-	}
-}

@@ -1,14 +1,11 @@
 package object
 
-// Docker's task status has only two texts, Message and Err, called sentences here. Nodes report nothing else, a swarm
-// below format level 5 stored nothing else, and Docker's API shows nothing else. This file derives a [Reason] and a
-// [Serving] from the sentences, and is the only code that may compare them. Released versions compare the same
-// sentences, so their wording must not change.
+// Docker's task status has only two texts, Message and Err, called sentences here. Nodes report no reason besides them,
+// and Docker's API shows none. This file derives a [Reason] and a [Serving] from the sentences, and is the only code that
+// may compare them. Version 1.2.0 compares the same sentences, so their wording must not change.
 
 import (
-	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/moby/moby/api/types/swarm"
@@ -71,7 +68,7 @@ func ReasonOf(s swarm.TaskStatus) Reason {
 	switch {
 	case s.Message == messageEvicted || s.Err == errorEvicted:
 		return ReasonEvicted
-	case WithoutServed(s).Message == messageDisplaced:
+	case s.Message == messageDisplaced:
 		return ReasonDisplaced
 	case s.Message == messageFailsRequests:
 		return ReasonFailsRequests
@@ -143,7 +140,7 @@ func (t *Task) RejectedForRoom() bool {
 // ServingOf returns what the message of a status says that the task serves. For a stored task, use
 // [Task.Serving].
 func ServingOf(s swarm.TaskStatus) Serving {
-	switch WithoutServed(s).Message {
+	switch s.Message {
 	case messageServesNotYet:
 		return ServesNotYet
 	case messageServesSome:
@@ -155,61 +152,6 @@ func ServingOf(s swarm.TaskStatus) Serving {
 	default:
 		return ServesAsAsked
 	}
-}
-
-// A task's [Served] follows its message, as in "started; serves: 80 9100 http-ok". It is no field, because it has to
-// reach the leader and be stored at every format level. The API leaves it out.
-const (
-	servedMark = "; serves:"
-	closedWord = "no-port"
-)
-
-func responseWords() []string {
-	return []string{
-		RespondsWell: "http-ok", RespondsUnavailable: "http-unavailable", RespondsBadGateway: "http-bad-gateway",
-		RespondsWithError: "http-error", RespondsNot: "http-silent",
-	}
-}
-
-// AppendTo returns a status message that also says s.
-func (s Served) AppendTo(message string) string {
-	var words strings.Builder
-	for _, port := range s.Ports {
-		fmt.Fprintf(&words, " %d", port)
-	}
-	if s.Response != NotAsked {
-		words.WriteString(" " + responseWords()[s.Response])
-	}
-	if s.IsClosed {
-		words.WriteString(" " + closedWord)
-	}
-	// Leaders of 1.1.0 recognise the messages for missing ports only as they are. Only a bad response is worth losing that.
-	staysPlain := message == messageServesNone || message == messageServesSome && s.Response <= RespondsWell
-	if words.Len() == 0 || staysPlain {
-		return message
-	}
-	return message + servedMark + words.String()
-}
-
-// ServedOf returns what [Served.AppendTo] has written into the message of a status.
-func ServedOf(s swarm.TaskStatus) (served Served) {
-	_, words, _ := strings.Cut(s.Message, servedMark)
-	for word := range strings.FieldsSeq(words) {
-		if port, err := strconv.ParseUint(word, 10, 16); err == nil {
-			served.Ports = append(served.Ports, uint16(port))
-		} else if i := slices.Index(responseWords(), word); i >= 0 {
-			served.Response = Response(i)
-		} else if word == closedWord {
-			served.IsClosed = true
-		}
-	}
-	return served
-}
-
-// WithoutServed returns a status as users see it.
-func WithoutServed(s swarm.TaskStatus) swarm.TaskStatus {
-	s.Message, _, _ = strings.Cut(s.Message, servedMark)
-	return s
 }
 
 // SameSentences reports whether two statuses read the same.

@@ -1,5 +1,7 @@
 package object
 
+import "slices"
+
 // Serving says whether a task was last seen to listen on its published and routed ports. An update waits until a new
 // task serves as much as the task that it replaces, so a task keeps the value after it is shut down.
 type Serving string
@@ -38,20 +40,28 @@ func (s Serving) Message() string {
 	}
 }
 
-// Served is what a task's node has last seen it serve. It is empty if the node has not reported that.
+// Served is what a task's node has last seen it serve.
 type Served struct {
 	// Ports are the TCP ports on which it listens for other containers, sorted.
-	Ports []uint16
+	Ports []uint16 `cbor:"1,keyasint,omitempty"`
 	// IsClosed is set if it exposes a port and listens on none, like a database that is still setting itself up.
-	IsClosed bool
+	IsClosed bool `cbor:"2,keyasint,omitempty"`
 	// Response is the worst on any of its routes.
-	Response Response
+	Response Response `cbor:"3,keyasint,omitempty"`
+}
+
+// IsZero reports whether nothing is known.
+func (s Served) IsZero() bool { return s.Equal(Served{}) }
+
+// Equal reports whether s and o say the same.
+func (s Served) Equal(o Served) bool {
+	return slices.Equal(s.Ports, o.Ports) && s.IsClosed == o.IsClosed && s.Response == o.Response
 }
 
 // Response classifies the response of a task to a request that its node has sent for a route.
 type Response int
 
-// The values of Response, from the best to the worst.
+// The values of Response, from the best to the worst. They are stored.
 const (
 	// NotAsked means that the task has no route, or that a check of the user's decides.
 	NotAsked Response = iota

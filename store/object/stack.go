@@ -1,10 +1,6 @@
 package object
 
 import (
-	"maps"
-	"slices"
-	"strings"
-
 	"github.com/moby/moby/api/types/swarm"
 )
 
@@ -30,32 +26,12 @@ type Stack struct {
 // StackVariables are the variables of a stack's file.
 type StackVariables struct {
 	Values map[string]string
-	// Missing names those whose values the client has not sent. It also lists the names that each env file and override
-	// file has supplied, as FILE:NAME,NAME. No variable has such a name, so earlier versions pass these entries over.
+	// Missing names those whose values the client has not sent.
 	Missing []string
+	// Supplied has the names that each env file and override file has given a value.
+	Supplied map[string][]string `cbor:",omitempty" format:"7" lowered:"text"`
 	// AdminOnly hides the values from operators.
 	AdminOnly bool
-}
-
-// JoinSupplied returns the entries of [StackVariables.Missing] for the names that some files have supplied.
-func JoinSupplied(supplied map[string][]string) (entries []string) {
-	for _, file := range slices.Sorted(maps.Keys(supplied)) {
-		entries = append(entries, file+":"+strings.Join(supplied[file], ","))
-	}
-	return entries
-}
-
-// SplitSupplied divides [StackVariables.Missing] into plain names, and the names that each file has supplied.
-func SplitSupplied(entries []string) (names []string, supplied map[string][]string) {
-	supplied = map[string][]string{}
-	for _, entry := range entries {
-		if file, list, isFile := strings.Cut(entry, ":"); isFile {
-			supplied[file] = strings.Split(list, ",")
-		} else {
-			names = append(names, entry)
-		}
-	}
-	return names, supplied
 }
 
 // Kind implements [Object].

@@ -10,7 +10,7 @@ import (
 
 	"skep/admin/api"
 	"skep/admin/compose"
-	"skep/store/object"
+	"skep/store/migration"
 	"skep/store/plaintext"
 )
 
@@ -45,7 +45,7 @@ func fileOf(o compose.Options, p compose.Project) (file api.StackFile, err error
 			file.Missing = append(file.Missing, name)
 		}
 	}
-	file.Missing = append(file.Missing, object.JoinSupplied(p.Supplied)...)
+	file.Missing = migration.JoinSupplied(file.Missing, p.Supplied)
 	if mayKeep {
 		file.Compose = string(text)
 	}

@@ -19,7 +19,6 @@ import (
 	"skep/admin/cli/apiclient"
 	"skep/admin/compose"
 	"skep/admin/mounts"
-	"skep/store/object"
 	"skep/store/warning"
 )
 
@@ -39,14 +38,12 @@ func (p *prepared) checkSupplied(ctx context.Context, running map[string]swarm.S
 	if err := apiclient.Get(ctx, p.server.docker.Client(), route(p.Name, "file"), &last); err != nil && !errors.Is(err, apiclient.ErrNoRoute) {
 		return fmt.Errorf("ask which files the last deploy read: %w", err)
 	}
-	_, supplied := object.SplitSupplied(last.Missing) // an older server returns them in Missing
-	maps.Copy(supplied, last.Supplied)
 	isMissing := func(file string) bool {
 		_, err := os.Stat(filepath.Join(p.checkout.Dir, filepath.FromSlash(file)))
 		return errors.Is(err, fs.ErrNotExist)
 	}
-	inheritSupplied(&p.Project, supplied, isMissing)
-	losses := removed.losses(supplied, p.OptionalEnvFiles, isMissing)
+	inheritSupplied(&p.Project, last.Supplied, isMissing)
+	losses := removed.losses(last.Supplied, p.OptionalEnvFiles, isMissing)
 	if len(losses) > 0 && !p.server.allowEmpty {
 		return fmt.Errorf("nothing is deployed, because %s. Copy the file into this checkout, provide its settings in another way, or add --allow-empty",
 			apiclient.Printable(strings.Join(losses, "; ")))

@@ -10,7 +10,7 @@ import (
 
 	"skep/admin/api"
 	"skep/admin/compose"
-	"skep/store/object"
+	"skep/store/migration"
 )
 
 func TestRule5_AMissingFileOfTheLastDeployIsALoss(t *testing.T) {
@@ -61,7 +61,7 @@ func TestRule5_AMissingFileOfTheLastDeployIsALoss(t *testing.T) {
 		}
 		o, last := load(tt.first, tt.files, tt.shellThen)
 		kept, _ := fileOf(o, last) // the names are there even if the text is not
-		_, supplied := object.SplitSupplied(kept.Missing)
+		_, supplied := migration.SplitSupplied(kept.Missing)
 		printed, _ := compose.Print(last.Config) // the next step fails, too
 		objects, err := compose.ReadObjects(t.Context(), "s", api.StackRequest{Compose: string(printed)})
 		if err != nil {

@@ -109,7 +109,7 @@ func (p *API) containersOfNodes(ctx context.Context, q request, f httpapi.Filter
 		return nil, err
 	}
 	all := !slices.Contains([]string{"", "0", "no", "false", "none"}, strings.ToLower(q.query.Get("all")))
-	records := sync.OnceValue(func() []*object.PoolContainer { return slices.Collect(state.PoolRecords()) })
+	records := sync.OnceValue(func() []*object.PoolContainer { return slices.Collect(state.PoolContainers.All()) })
 	for _, a := range answers {
 		switch {
 		case a.Err == nil:

@@ -29,21 +29,24 @@ func RecordOf(stored *object.PoolContainer) *Record {
 	return &rec
 }
 
-// Save writes a record if it has changed or is to leave its config, and deletes one that has no
+// Save writes a record if it has changed, and deletes one that has no
 // containers left. It fails if the record was written since it was read.
 func (rec *Record) Save(ctx context.Context, s store.Proposer) error {
 	state, next := s.Snapshot(), new(object.PoolContainer(*rec))
 	if len(next.Replaced) == 0 {
 		next.Replaced = nil // as it is read
 	}
+	stored, _ := state.PoolContainers.Get(rec.ID)
 	tx := store.Begin(state)
 	switch {
 	case rec.Current == object.Instance{} && len(rec.Replaced) == 0:
-		store.DeletePoolRecord(tx, next)
-	case reflect.DeepEqual(next, state.PoolRecord(rec.ID)) && !state.PoolRecordMoves(rec.ID):
+		tx.Delete(next)
+	case reflect.DeepEqual(next, stored):
 		return nil
+	case next.Version.Index == 0:
+		tx.Create(next)
 	default:
-		store.PutPoolRecord(tx, next)
+		tx.Update(next)
 	}
 	_, err := s.Propose(ctx, tx)
 	return err
@@ -82,7 +85,8 @@ func (p *API) refreshRecord(ctx context.Context, c Located) error {
 		if err != nil {
 			return err
 		}
-		rec := RecordOf(s.Snapshot().PoolRecord(c.Labels[IDLabel]))
+		stored, _ := s.Snapshot().PoolContainers.Get(c.Labels[IDLabel])
+		rec := RecordOf(stored)
 		if rec == nil || rec.Current != (object.Instance{Node: c.Node.ID, Container: c.ID}) {
 			return nil
 		}

@@ -41,12 +41,11 @@ func (a *API) showFile(w http.ResponseWriter, r *http.Request) error {
 	// Storing a release deletes the object.Stack, so if that exists, it is newer than the last release.
 	if o, ok := s.Stacks.Get(name); ok && len(current) > 0 {
 		file = api.StackFile{Compose: o.Compose, By: o.By, Deployed: o.UpdatedAt, Since: changesBetween(o.Services, current)}
-		file.Variables, file.Missing = variablesFor(o.Variables, role)
+		file.Variables, file.Missing, file.Supplied = variablesFor(o.Variables, role)
 	} else if last := release.LastOfFile(s.History(name)); last != nil {
 		file = fileOf(s, last)
-		file.Variables, file.Missing = variablesFor(last.Variables, role)
+		file.Variables, file.Missing, file.Supplied = variablesFor(last.Variables, role)
 	}
-	file.Missing, file.Supplied = object.SplitSupplied(file.Missing)
 	if role < admin.Admin && hasSecretData(file.Compose) {
 		file = api.StackFile{NotKept: "it contains the value of a secret, so only admins can see it", Supplied: file.Supplied}
 	}

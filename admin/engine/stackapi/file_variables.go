@@ -7,6 +7,7 @@ import (
 
 	"skep/admin"
 	"skep/admin/api"
+	"skep/store/migration"
 	"skep/store/object"
 )
 
@@ -31,18 +32,18 @@ func variablesOf(sent api.StackFile, by admin.Role) (_ *object.StackVariables, n
 	// may turn a value into a secret that only admins may know, such as the password of the backups. Searching the
 	// text for these words errs on the safe side.
 	mayMakeSecrets := strings.Contains(sent.Compose, "secrets") || strings.Contains(sent.Compose, "include")
-	names, _ := object.SplitSupplied(sent.Missing)
-	adminOnly := by >= admin.Admin && mayMakeSecrets && len(sent.Variables)+len(names) > 0
-	return &object.StackVariables{Values: sent.Variables, Missing: sent.Missing, AdminOnly: adminOnly}, ""
+	missing, supplied := migration.SplitSupplied(sent.Missing)
+	adminOnly := by >= admin.Admin && mayMakeSecrets && len(sent.Variables)+len(missing) > 0
+	return &object.StackVariables{Values: sent.Variables, Missing: missing, Supplied: supplied, AdminOnly: adminOnly}, ""
 }
 
-// variablesFor returns the values that a role may see, and the names of all other variables.
-func variablesFor(kept *object.StackVariables, role admin.Role) (values map[string]string, missing []string) {
+// variablesFor returns the values that a role may see, the names of all other variables, and which files supplied them.
+func variablesFor(kept *object.StackVariables, role admin.Role) (values map[string]string, missing []string, supplied map[string][]string) {
 	switch {
 	case kept == nil:
-		return nil, nil
+		return nil, nil, nil
 	case role >= admin.Admin, role >= admin.Operator && !kept.AdminOnly:
-		return kept.Values, kept.Missing
+		return kept.Values, kept.Missing, kept.Supplied
 	}
-	return nil, slices.Concat(slices.Sorted(maps.Keys(kept.Values)), kept.Missing)
+	return nil, slices.Concat(slices.Sorted(maps.Keys(kept.Values)), kept.Missing), kept.Supplied
 }

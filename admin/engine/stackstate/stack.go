@@ -36,7 +36,7 @@ func Stack(s *store.Snapshot, name string) release.State {
 		for t := range s.Tasks.By(store.ByService, o.ID) {
 			state.Tasks = append(state.Tasks, release.Task{
 				Task: swarmstate.TaskWithReason(s, t), UpToDate: swarmstate.UpToDate(s, t, known), PreDeploy: t.IsPreDeploy(),
-				Serving: t.Serving, Served: object.ServedOf(t.Status),
+				Serving: t.Serving, Served: t.Served,
 			})
 		}
 	}

@@ -77,7 +77,8 @@ func findConfig(s *store.Snapshot, ref string) (*object.Config, error) {
 // storedConfig returns the object that the API shows as c, with the labels of c.
 func storedConfig(s *store.Snapshot, c *object.Config) object.Object {
 	p, ok := s.PoolContainers.Get(c.ID)
-	if !ok {
+	// A config can have the ID of the record that was migrated out of it.
+	if !ok || c.Spec.Name != p.ConfigName() {
 		return c
 	}
 	p = swarmstate.Clone(p)

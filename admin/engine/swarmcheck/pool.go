@@ -8,7 +8,7 @@ import (
 
 // unmoved finds containers of the pool whose rescheduling has failed.
 func unmoved(s *store.Snapshot) (all []problems.Problem) {
-	for c := range s.PoolRecords() {
+	for c := range s.PoolContainers.All() {
 		if c.Error == "" {
 			continue
 		}

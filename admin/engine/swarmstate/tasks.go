@@ -25,7 +25,7 @@ func TaskWithSpec(s *store.Snapshot, t *object.Task) swarm.Task {
 		ServiceID:    t.ServiceID,
 		Slot:         t.ShownSlot(),
 		NodeID:       t.NodeID,
-		Status:       object.WithoutServed(t.Status),
+		Status:       t.Status,
 		DesiredState: t.ShownDesiredState(),
 		JobIteration: t.JobIteration,
 

@@ -10,12 +10,8 @@ import (
 	"skep/store/needs"
 )
 
-const (
-	// PreviousRelease is the commit of the newest release.
-	PreviousRelease = "2aa25aa3"
-	// LowerLevelRelease is the commit of the newest release whose format level is lower than this version's.
-	LowerLevelRelease = "af6d227d"
-)
+// PreviousRelease is the commit of the newest release.
+const PreviousRelease = "2aa25aa3"
 
 // Released returns the path of the program of a released commit. The first call builds it.
 func Released(tb testing.TB, commit string) string {

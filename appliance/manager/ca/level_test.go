@@ -27,7 +27,7 @@ func TestJoin_RefusesAManagerBelowTheFormatLevel(t *testing.T) {
 	s.change(func(c *object.Cluster) { c.Format = object.CurrentFormat + 1 })
 	before := s.store.Snapshot().Nodes.Len()
 	err := join(tokens.Manager, ca.JoinVersion("dev"))
-	if !errdefs.IsInvalidArgument(err) || !strings.Contains(err.Error(), "node h1 cannot become a manager: it has format level 6") {
+	if !errdefs.IsInvalidArgument(err) || !strings.Contains(err.Error(), "node h1 cannot become a manager: it has format level 7") {
 		t.Errorf("got %v", err)
 	}
 	if s.store.Snapshot().Nodes.Len() != before {

@@ -50,7 +50,7 @@ func withAwait(snap *store.Snapshot, t *object.Task, rev *object.Revision) *obje
 			await.TCP = append(await.TCP, uint16(p.TargetPort))
 		}
 	}
-	served := object.ServedOf(old.Status)
+	served := old.Served
 	await.TCP = withoutMovedPorts(append(await.TCP, served.Ports...), old, t, snap.Revision(old.ServiceID, old.SpecVersion), rev)
 	if movesPort(old, t) {
 		for _, p := range t.Ports {

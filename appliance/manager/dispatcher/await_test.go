@@ -61,7 +61,7 @@ func TestWithAwait_AsksOfANewTaskWhatTheOldOneServed(t *testing.T) {
 		"no other task serves":    {func(s *succession) { s.other.DesiredState = swarm.TaskStateShutdown }, "&{[80] [] true}"},
 		"the old one served some": {func(s *succession) { s.old.SetServing(object.ServesSomePorts) }, "&{[80] [] true}"},
 		"the old one served none": {func(s *succession) { s.old.SetServing(object.ServesNoPorts) }, nothing},
-		"the old one had more":    {func(s *succession) { s.old.Status.Message = object.Served{Ports: []uint16{9000}}.AppendTo("shutdown") }, "&{[80 9000] [] false}"},
+		"the old one had more":    {func(s *succession) { s.old.Served = object.Served{Ports: []uint16{9000}} }, "&{[80 9000] [] false}"},
 		"a route replaces it":     {func(s *succession) { s.unpublish().Routed = []uint16{81} }, "&{[81] [] false}"},
 		"another is exposed":      {func(s *succession) { s.unpublish().Service.Labels[labelspec.Expose] = "50051" }, nothing},
 		"it is only exposed now":  {func(s *succession) { s.unpublish().Service.Labels[labelspec.Expose] = "80" }, "&{[80] [] false}"},

@@ -152,15 +152,15 @@ func merge(snap *store.Snapshot, reports []report, now time.Time) (out []object.
 			}
 		}
 		for _, s := range r.tasks {
-			status := s.Status
+			var status object.TaskReport
 			task := tasks.change(r.node, s.ID, func(t *object.Task) bool {
-				status = replace.Reported(t, s.Status)
-				return advances(t.Status, status)
+				status = replace.Reported(t, s.Report())
+				return advances(t.Report(), status)
 			})
 			if task == nil {
 				continue
 			}
-			task.SetStatus(status)
+			task.SetReport(status)
 			task.AppliedAt = now.UnixNano()
 			if s.Status.State == swarm.TaskStateRunning && task.RunningSince == 0 {
 				task.RunningSince = task.AppliedAt
@@ -277,7 +277,7 @@ func taken(snap *store.Snapshot, node, raft string) bool {
 
 // advances reports whether a reported task status is newer than the stored one. A
 // state that lies behind the stored one, or that only managers set, is not.
-func advances(have, reported swarm.TaskStatus) bool {
+func advances(have, reported object.TaskReport) bool {
 	was, is := object.Rank(have.State), object.Rank(reported.State)
 	if is < object.Rank(swarm.TaskStateAssigned) || is > object.Rank(swarm.TaskStateRejected) || is < was {
 		return false

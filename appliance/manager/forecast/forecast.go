@@ -220,7 +220,7 @@ func (l *loss) addresses() {
 
 // containers describes those of the pool that are rescheduled. The managers have no record of other containers.
 func (l *loss) containers() {
-	for c := range l.State.PoolRecords() {
+	for c := range l.State.PoolContainers.All() {
 		switch {
 		case !l.goesDown(c.Current.Node):
 		case l.out.Quorum:

@@ -261,8 +261,8 @@ func (tr *trial) visitorsOverrule(t *object.Task, e *evidence, result finding) b
 // hasOnlyFailed reports whether no task of t's revision has responded well or passed its trial. Such a revision is no
 // standard for the next one, which is usually meant to fix it.
 func (tr *trial) hasOnlyFailed(t *object.Task) bool {
-	return object.ServedOf(t.Status).Response.IsError() && !slices.ContainsFunc(tr.tasks, func(o *object.Task) bool {
-		wasGood := object.ServedOf(o.Status).Response == object.RespondsWell || o.Serving == object.ServesRequests
+	return t.Served.Response.IsError() && !slices.ContainsFunc(tr.tasks, func(o *object.Task) bool {
+		wasGood := o.Served.Response == object.RespondsWell || o.Serving == object.ServesRequests
 		return o.SpecVersion == t.SpecVersion && wasGood
 	})
 }
@@ -270,7 +270,7 @@ func (tr *trial) hasOnlyFailed(t *object.Task) bool {
 // newError reports whether a task responds to its node's requests with a server error or no longer at all, whereas its
 // predecessor has responded well. limit is how long that may last while the rest of the stack is quiet.
 func (tr *trial) newError(t *object.Task) (limit time.Duration, has bool) {
-	response := object.ServedOf(t.Status).Response
+	response := t.Served.Response
 	before := tr.responseBefore(t)
 	has = response > object.RespondsUnavailable && (before == object.RespondsWell || before == object.RespondsUnavailable)
 	if response != object.RespondsWithError { // its program, or the one behind its web server, may be running a migration
@@ -282,7 +282,7 @@ func (tr *trial) newError(t *object.Task) (limit time.Duration, has bool) {
 // mayBeWarmingUp reports whether a task has only just started, and responds with 503 where its predecessor responded well.
 // That keeps the old task running, but fails no update: a release may turn a maintenance mode on.
 func (tr *trial) mayBeWarmingUp(t *object.Task) bool {
-	isUnavailable := object.ServedOf(t.Status).Response == object.RespondsUnavailable
+	isUnavailable := t.Served.Response == object.RespondsUnavailable
 	return isUnavailable && tr.responseBefore(t) == object.RespondsWell && tr.age(t) < doubtTime
 }
 
@@ -292,7 +292,7 @@ func (tr *trial) responseBefore(t *object.Task) object.Response {
 	if old == nil {
 		return object.NotAsked
 	}
-	response := object.ServedOf(old.Status).Response
+	response := old.Served.Response
 	if old.Serving == object.ServesSomePorts && response == object.NotAsked {
 		return object.RespondsWell // the status of such a task names only a bad response
 	}

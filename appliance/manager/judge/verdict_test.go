@@ -92,7 +92,7 @@ func (s scene) look(task *object.Task) *object.Task {
 	}
 	for i := range s.proxies[0][1:] {
 		old := taskAt(byte(i+1), 1)
-		old.Status.Message = object.Served{Response: s.oldResponse}.AppendTo("started")
+		old.Served = object.Served{Response: s.oldResponse}
 		if s.oldEnded {
 			old.Status.State = swarm.TaskStateShutdown
 		}
@@ -283,7 +283,7 @@ func TestVerdicts_TheNodesRequestStandsInForVisitors(t *testing.T) {
 		"it has stopped responding":      {old: well, next: object.RespondsNot, age: time.Minute, want: silent},
 	} {
 		task := newTask()
-		task.Status.Message = object.Served{Response: c.next}.AppendTo("started")
+		task.Served = object.Served{Response: c.next}
 		s := scene{proxies: one(c.visits, c.oldVisits, ""), oldResponse: c.old, age: c.age}
 		if got := verdictOn(s.look(s.look(task))); got != c.want {
 			t.Errorf("%s: got %q, want %q", name, got, c.want)
@@ -297,7 +297,7 @@ func TestNewError_AFailedReleaseIsNoStandardForItsFix(t *testing.T) {
 		for i, response := range []object.Response{object.RespondsWell, object.RespondsWithError, object.RespondsWithError} {
 			task := taskAt(byte(i), uint64(i+1))
 			task.RunningSince = int64(i + 1)
-			task.Status.Message = object.Served{Response: response}.AppendTo("started")
+			task.Served = object.Served{Response: response}
 			tr.tasks = append(tr.tasks, task)
 		}
 		if hasPassed {
@@ -315,18 +315,18 @@ func TestNewError_AFailedReleaseIsNoStandardForItsFix(t *testing.T) {
 func TestNewError_IsSeenWhateverElseTheStatusSays(t *testing.T) {
 	well := object.Served{Ports: []uint16{80}, Response: object.RespondsWell}
 	broken := object.Served{Ports: []uint16{80}, Response: object.RespondsWithError}
-	report := func(task *object.Task, state swarm.TaskState, message string) {
-		task.SetStatus(replace.Reported(task, swarm.TaskStatus{State: state, Message: message}))
+	report := func(task *object.Task, state swarm.TaskState, message string, served object.Served) {
+		task.SetReport(replace.Reported(task, object.TaskReport{TaskStatus: swarm.TaskStatus{State: state, Message: message}, Served: served}))
 	}
 	for name, prepare := range map[string]func(old, next *object.Task){
 		"a published port is never opened": func(old, next *object.Task) {
-			report(old, swarm.TaskStateRunning, well.AppendTo(object.ServesSomePorts.Message()))
-			report(next, swarm.TaskStateRunning, broken.AppendTo(object.ServesSomePorts.Message()))
+			report(old, swarm.TaskStateRunning, object.ServesSomePorts.Message(), object.Served{})
+			report(next, swarm.TaskStateRunning, object.ServesSomePorts.Message(), broken)
 		},
 		"the old task was stopped for its volume": func(old, next *object.Task) {
 			replace.Displace(old, time.Now())
-			report(old, swarm.TaskStateShutdown, well.AppendTo("shutdown"))
-			report(next, swarm.TaskStateRunning, broken.AppendTo("started"))
+			report(old, swarm.TaskStateShutdown, "shutdown", well)
+			report(next, swarm.TaskStateRunning, "started", broken)
 			if !replace.Displaced(old) {
 				t.Error("the old task no longer counts as displaced")
 			}

@@ -178,11 +178,13 @@ func (r *round) orphanLostTasks(s *slot) {
 func (r *round) orphan(a *attempt, message string) {
 	if !object.Ended(a.Status.State) {
 		r.touch(a)
-		status := a.Status
+		status := a.Report()
 		status.Timestamp = r.now
 		status.State = swarm.TaskStateOrphaned
-		status.Message = cmp.Or(message, status.Message)
-		a.SetStatus(status)
+		if message != "" {
+			status.Message, status.Served = message, object.Served{}
+		}
+		a.SetReport(status)
 	}
 }
 

@@ -23,16 +23,14 @@ func Evicted(t *object.Task) bool { return t.Reason == object.ReasonEvicted }
 // Reported returns the status to store for a task whose node reported status. An evicted
 // task keeps its message, and ends as rejected. A displaced one keeps its message. One that runs keeps
 // what the judge has found: its node knows nothing of that, and reports again to each new leader.
-func Reported(t *object.Task, status swarm.TaskStatus) swarm.TaskStatus {
+func Reported(t *object.Task, status object.TaskReport) object.TaskReport {
 	runsOn := status.State == swarm.TaskStateRunning && status.Err == ""
 	hasVerdict := runsOn && t.Reason == object.ReasonFailsRequests
 	switch {
-	case Displaced(t) && object.Ended(status.State):
-		// Its successor is compared with what it served. Before its end, a leader of 1.1.0 could still get a report, and
-		// would not recognise the longer message.
-		status.Message = object.ServedOf(status).AppendTo(object.WithoutServed(t.Status).Message)
-	case Displaced(t), hasVerdict:
-		status.Message = t.Status.Message
+	case Displaced(t):
+		status.Message = t.Status.Message // what it has served stays in the report, for its successor
+	case hasVerdict:
+		status.Message, status.Served = t.Status.Message, t.Served
 	}
 	if hasVerdict || runsOn && t.Reason.InDoubt() {
 		status.Err = t.Status.Err
@@ -40,7 +38,7 @@ func Reported(t *object.Task, status swarm.TaskStatus) swarm.TaskStatus {
 	if !Evicted(t) {
 		return status
 	}
-	status.Message, status.Err = t.Status.Message, t.Status.Err
+	status.Message, status.Served, status.Err = t.Status.Message, t.Served, t.Status.Err
 	if object.Ended(status.State) {
 		status.State = swarm.TaskStateRejected
 	}

@@ -47,7 +47,7 @@ func TestPlan(t *testing.T) {
 	scaled := fresh(swarm.TaskStatePending, 0, 1)
 	scaled.Replaces = ""
 	hung := fresh(swarm.TaskStateFailed, 2, 17)
-	hung.Status.Message = object.Served{Response: object.RespondsNot}.AppendTo("started")
+	hung.Served = object.Served{Response: object.RespondsNot}
 	paused := replace.Decision{Status: &swarm.UpdateStatus{
 		State: "paused", StartedAt: &updateStart, Message: "update paused due to failure or early termination of task t",
 	}}

@@ -68,7 +68,7 @@ func (e Evidence) ServesNothing() bool {
 
 // Stored returns the evidence on a task in the store.
 func Stored(t *object.Task) Evidence {
-	return Evidence{State: t.Status.State, Reason: t.Reason, Serving: t.Serving, Response: object.ServedOf(t.Status).Response}
+	return Evidence{State: t.Status.State, Reason: t.Reason, Serving: t.Serving, Response: t.Served.Response}
 }
 
 // Shown returns the evidence in a status as Docker's API shows it.

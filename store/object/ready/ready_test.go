@@ -37,12 +37,9 @@ func TestOf(t *testing.T) {
 func TestStored_KeepsTheResponseThroughAVerdict(t *testing.T) {
 	var task object.Task
 	served := object.Served{Ports: []uint16{80, 9100}, Response: object.RespondsWithError}
-	task.SetStatus(swarm.TaskStatus{State: swarm.TaskStateRunning, Message: served.AppendTo("started")})
-	if shown := object.WithoutServed(task.Status).Message; shown != "started" {
-		t.Errorf("users see %q", shown)
-	}
+	task.SetReport(object.TaskReport{TaskStatus: swarm.TaskStatus{State: swarm.TaskStateRunning, Message: "started"}, Served: served})
 	task.SetServing(object.ServesRequests)
-	task.SetStatus(task.Status)
+	task.SetReport(task.Report())
 	if got := ready.Stored(&task); got.Response != served.Response || got.Serving != object.ServesRequests {
 		t.Errorf("got %+v", got)
 	}

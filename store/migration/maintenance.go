@@ -1,11 +1,8 @@
-package manager
+package migration
 
 import (
-	"context"
-	"errors"
 	"slices"
 
-	"skep/store"
 	"skep/store/httpspec"
 	"skep/store/object"
 )
@@ -17,31 +14,15 @@ import (
 // sharedMaintenanceLevel is the format level of the first version with the new meaning.
 const sharedMaintenanceLevel object.Format = 6
 
-// keepRoutesOpen must finish before the loops start. They send the routes to the proxies, and record the new leader.
-func keepRoutesOpen(ctx context.Context, s store.Proposer) error {
-	for {
-		snap := s.Snapshot()
-		changed := withRoutesKeptOpen(snap)
-		if len(changed) == 0 {
-			return nil
-		}
-		tx := store.Begin(snap)
-		tx.Update(changed[0]) // one at a time, because a command has a limited size
-		if _, err := s.Propose(ctx, tx); err != nil && !errors.Is(err, store.ErrSequence) {
-			return err
-		}
-	}
-}
-
-// withRoutesKeptOpen returns new versions of the services that need such labels.
-func withRoutesKeptOpen(s *store.Snapshot) (changed []*object.Service) {
+// keepRoutesOpen finds the previous leader in the state, where it stays until the new leader's loops run.
+func keepRoutesOpen(s State) (steps []Step) {
 	ledWithOldMeaning := func(n *object.Node) bool {
 		return n.ManagerStatus != nil && n.ManagerStatus.Leader && object.FormatOf(&n.Description) < sharedMaintenanceLevel
 	}
-	if !slices.ContainsFunc(slices.Collect(s.Managers()), ledWithOldMeaning) {
+	if !slices.ContainsFunc(slices.Collect(s.Managers), ledWithOldMeaning) {
 		return nil
 	}
-	for svc := range s.Services.All() {
+	for svc := range s.Services {
 		sharing := httpspec.SharingMaintenance(svc.Spec.Labels)
 		if len(sharing) == 0 {
 			continue
@@ -50,7 +31,7 @@ func withRoutesKeptOpen(s *store.Snapshot) (changed []*object.Service) {
 		for _, route := range sharing {
 			next.Spec.Labels[route.Label("maintenance")] = "false"
 		}
-		changed = append(changed, next)
+		steps = append(steps, update(svc, next))
 	}
-	return changed
+	return steps
 }

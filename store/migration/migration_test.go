@@ -1,0 +1,89 @@
+package migration_test
+
+import (
+	"reflect"
+	"testing"
+
+	"github.com/moby/moby/api/types/swarm"
+
+	"skep/store/migration"
+	"skep/store/object"
+)
+
+func task(message string, served object.Served) *object.Task {
+	return &object.Task{Status: swarm.TaskStatus{Message: message}, Served: served}
+}
+
+func cluster(a object.Acceptance) *object.Cluster {
+	return &object.Cluster{Accepted: []object.Acceptance{a}}
+}
+
+// The texts are spelt out, because version 1.2.0 writes and reads them.
+func TestRaiseAndLower_ConvertWhatVersion120Stores(t *testing.T) {
+	joined := &object.StackVariables{Missing: []string{"KEY", ".env:A,B", "conf/web.env:C"}}
+	split := &object.StackVariables{Missing: []string{"KEY"}, Supplied: map[string][]string{".env": {"A", "B"}, "conf/web.env": {"C"}}}
+	for name, tt := range map[string]struct{ text, fields object.Object }{
+		"ports": {
+			text:   task("started; serves: 80 9100 http-ok", object.Served{}),
+			fields: task("started", object.Served{Ports: []uint16{80, 9100}, Response: object.RespondsWell}),
+		},
+		"no port": {
+			text:   task("shutdown; serves: no-port", object.Served{}),
+			fields: task("shutdown", object.Served{IsClosed: true}),
+		},
+		"after a log line with the mark": {
+			text:   task("last line of its log: up; serves: 1; serves: http-error", object.Served{}),
+			fields: task("last line of its log: up; serves: 1", object.Served{Response: object.RespondsWithError}),
+		},
+		"an acceptance": {
+			text:   cluster(object.Acceptance{Code: "c", What: "wording 2"}),
+			fields: cluster(object.Acceptance{Code: "c", Wording: 2}),
+		},
+		"a stack":   {text: &object.Stack{Variables: joined}, fields: &object.Stack{Variables: split}},
+		"a release": {text: &object.Release{Variables: joined}, fields: &object.Release{Variables: split}},
+	} {
+		fields := tt.fields.Clone()
+		if got := migration.Lower(fields, 6); !reflect.DeepEqual(got, tt.text) {
+			t.Errorf("%s: lowered to %+v", name, got)
+		}
+		if got := migration.Lower(fields, 7); !reflect.DeepEqual(got, tt.fields) {
+			t.Errorf("%s: Lower has changed its argument, or has lowered at level 7: %+v", name, got)
+		}
+		for _, stored := range []object.Object{tt.text, tt.fields} {
+			got := stored.Clone()
+			if migration.Raise(got); !reflect.DeepEqual(got, tt.fields) {
+				t.Errorf("%s: raised to %+v", name, got)
+			}
+		}
+	}
+}
+
+func TestRaise_LeavesOtherTextsAlone(t *testing.T) {
+	for name, stored := range map[string]object.Object{
+		"a log line with the mark":       task("last line of its log: up; serves: coffee", object.Served{}),
+		"an acceptance of 1.1.0":         cluster(object.Acceptance{Code: "c", What: "node w: the port is taken"}),
+		"an acceptance without a code":   cluster(object.Acceptance{Statement: "s", What: "wording 2"}),
+		"a stack without variables":      &object.Stack{},
+		"variables that no file has set": &object.Stack{Variables: &object.StackVariables{Missing: []string{"KEY"}}},
+	} {
+		got := stored.Clone()
+		if migration.Raise(got); !reflect.DeepEqual(got, stored) || !reflect.DeepEqual(migration.Lower(got, 6), stored) {
+			t.Errorf("%s: got %+v", name, got)
+		}
+	}
+}
+
+func TestUpgrade_DerivesReasonsFromTheStatus(t *testing.T) {
+	reasons := []object.Reason{object.ReasonNone, object.ReasonSilent, object.ReasonDoubtful, object.ReasonFailsRequests, object.ReasonEvicted, object.ReasonDisplaced}
+	for _, serving := range []object.Serving{object.ServesAsAsked, object.ServesSomePorts, object.ServesNoPorts, object.ServesRequests} {
+		for _, reason := range reasons {
+			want := &object.Task{Status: swarm.TaskStatus{State: swarm.TaskStateRunning}, Served: object.Served{Response: object.RespondsWithError}}
+			want.SetServing(serving)
+			want.Explain(reason, "")
+			stored := &object.Task{Status: migration.LowerStatus(want.Report())}
+			if migration.Upgrade(stored); !reflect.DeepEqual(stored, want) {
+				t.Errorf("%+v became %+v", want, stored)
+			}
+		}
+	}
+}

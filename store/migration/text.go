@@ -1,0 +1,66 @@
+package migration
+
+import "skep/store/object"
+
+// Level 6 has no place for these fields, and holds their values in texts:
+//
+//	field                      text
+//	Task.Served                the end of the status message: "started; serves: 80 9100 http-ok"
+//	Acceptance.Wording         Acceptance.What: "wording 2"
+//	StackVariables.Supplied    entries of StackVariables.Missing: ".env:USER,PASSWORD"
+//
+// Such a field has the tag lowered:"text". It never makes an object need its level, because nothing is lost without it.
+
+// fieldsLevel is the first format level that stores the fields.
+const fieldsLevel object.Format = 7
+
+// Raise moves what the texts of a decoded object hold into its fields, in place. The object must not be shared yet. An
+// object that has the fields already stays as it is.
+func Raise(o object.Object) {
+	switch o := o.(type) {
+	case *object.Task:
+		if o.Served.IsZero() {
+			report := RaiseStatus(o.Status)
+			o.Status, o.Served = report.TaskStatus, report.Served
+		}
+	case *object.Cluster:
+		for i := range o.Accepted {
+			raiseWording(&o.Accepted[i])
+		}
+	case *object.Stack:
+		raiseSupplied(o.Variables)
+	case *object.Release:
+		raiseSupplied(o.Variables)
+	}
+}
+
+// Lower returns o as it is encoded at a level. It does not change o, but the result may share memory with it.
+func Lower(o object.Object, level object.Format) object.Object {
+	if level >= fieldsLevel {
+		return o
+	}
+	switch o := o.(type) {
+	case *object.Task:
+		if o.Served.IsZero() {
+			return o
+		}
+		lowered := *o
+		lowered.Status = LowerStatus(o.Report())
+		lowered.Served = object.Served{}
+		return &lowered
+	case *object.Cluster:
+		lowered := *o
+		lowered.Accepted = lowerWordings(o.Accepted)
+		return &lowered
+	case *object.Stack:
+		lowered := *o
+		lowered.Variables = lowerSupplied(o.Variables)
+		return &lowered
+	case *object.Release:
+		lowered := *o
+		lowered.Variables = lowerSupplied(o.Variables)
+		return &lowered
+	default:
+		return o
+	}
+}
