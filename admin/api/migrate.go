@@ -106,8 +106,6 @@ const (
 	MigrateReport MigrateAction = "report"
 	// MigrateDiscard removes the copy of one volume, or the records of one that was placed.
 	MigrateDiscard MigrateAction = "discard"
-	// MigrateTidy removes all copies that were never placed. Only the commands of earlier versions ask for it.
-	MigrateTidy MigrateAction = "tidy"
 	// MigrateValues has a helper read an unlock key, and write the secrets and logins, both as JSON.
 	MigrateValues MigrateAction = "values"
 )

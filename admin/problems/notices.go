@@ -28,7 +28,7 @@ func Unheard(f Facts) map[string]bool {
 	for _, n := range f.Nodes {
 		r, listed := reports[n.ID]
 		missing := f.Reports.Unknown != "" || f.Reports.More > 0 && !listed
-		partial := r.Outdated || r.Unable || len(r.Problems) >= maxReported
+		partial := r.Outdated || len(r.Problems) >= maxReported
 		if n.ID != f.Info.NodeID && (missing || partial || n.Status.State != swarm.NodeStateReady) {
 			names[NodeName(n)] = true
 		}

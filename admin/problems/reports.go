@@ -33,8 +33,6 @@ type Report struct {
 	// Outdated is set if the node has not confirmed the report in time. Silent is set if it
 	// should have, because it is ready.
 	Outdated, Silent bool
-	// Unable is set if the node's version sends no reports.
-	Unable bool
 }
 
 // Shorten returns problems within the limits of a report.
@@ -123,9 +121,6 @@ func (r Report) of(f Facts, n swarm.Node) (all []Problem) {
 	}
 	age := r.Age.Round(time.Second)
 	switch {
-	case r.Unable:
-		add(New(NodeUnreported, "", ", because version "+n.Description.Engine.EngineVersion+" does not report them").
-			WithDetails("update Skep on it"))
 	case r.Silent && r.Age == 0:
 		add(New(NodeUnreported, "", ": it has not reported them").WithHint("skep status"))
 	case r.Silent:

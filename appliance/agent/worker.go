@@ -227,15 +227,6 @@ func (w *worker) task() *object.Task {
 	defer w.mu.Unlock()
 	t := *w.assignment.Task
 	t.Status, t.Served = w.status.TaskStatus, w.status.Served
-	// An earlier version could not read these in the file, and the swarm's level may allow one. They are
-	// left out as soon as they have done their job.
-	rank := object.Rank(t.Status.State)
-	if rank >= object.Rank(swarm.TaskStateReady) {
-		t.OwnsNames = false
-	}
-	if rank >= object.Rank(swarm.TaskStateRunning) {
-		t.Await = nil
-	}
 	return &t
 }
 

@@ -11,8 +11,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/containerd/errdefs"
-
 	"skep/admin/config"
 	"skep/appliance/agent"
 	"skep/appliance/membership/address"
@@ -135,9 +133,7 @@ func (v *survey) report(ctx context.Context, to wire.Peer, m *wire.Machine) *wir
 	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
 	defer cancel()
 	reply, err := control.Call[wire.Machine, wire.MachineReply](ctx, v.dialer, to, machinePath, m)
-	if errdefs.IsNotFound(err) { // it runs an earlier version
-		reply = new(wire.MachineReply)
-	} else if err != nil {
+	if err != nil {
 		return nil
 	}
 	// The node stays on its card. Over another one it would keep its session, and so count as ready,

@@ -140,10 +140,6 @@ func (a *API) do(ctx context.Context, step api.MigrateStep, peer io.ReadWriter) 
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if step.Action == api.MigrateTidy {
-		// Only the finish of an earlier version asks for this. It removes all copies at once.
-		return result, removeTree(a.Dir)
-	}
 	// Both names become parts of paths, so they must not lead out of a directory.
 	validRound := step.Round != "" && volumes.ValidName(api.KeptVolume(step.Volume, step.Round))
 	if !volumes.ValidName(step.Volume) || !validRound {

@@ -109,18 +109,6 @@ func (a *Access) ask(ctx context.Context, m Membership, swarm string) error {
 	q, uses := a.question(), a.untoldUses()
 	q.Uses = uses
 	answer, err := m.Ask(limited, q)
-	if errdefs.IsInvalidArgument(err) { // a leader of 1.0.0 refuses a question with addresses or uses
-		q = &Question{Stamp: a.current().View.Stamp}
-		answer, err = m.Ask(limited, q)
-	}
-	if errdefs.IsNotFound(err) {
-		// The leader runs an earlier version, which has no views, so the view is empty. Such a leader sends the
-		// revocations in its replies to the node's reports of problems.
-		answer, err = &Answer{View: &View{}}, nil
-		if s := a.current(); s.Swarm == swarm {
-			answer.View.Revoked = s.Told // assume that it has all of them, so that none is reported as lost
-		}
-	}
 	if err == nil && m.SwarmID() != swarm {
 		err = errdefs.ErrAborted // the node has left that swarm meanwhile
 	}

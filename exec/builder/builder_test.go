@@ -46,9 +46,7 @@ type fixture struct {
 func newFixture(t *testing.T) *fixture {
 	t.Helper()
 	needs.Root(t)
-	limits := layers.DefaultLimits()
-	limits.Free = 64 << 10
-	store, err := images.Open(images.Config{Dir: t.TempDir(), Limits: limits})
+	store, err := images.Open(images.Config{Dir: t.TempDir(), Limits: layers.DefaultLimits()})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -113,7 +111,7 @@ func TestBuild_Instructions(t *testing.T) {
 		"COPY a x":                                       "[/x]",
 		"COPY a d x/":                                    "[/x/ /x/a /x/b]",
 		"COPY --chown=5 ../*/b none* /x/":                "[/x/:5:5 /x/b:5:5]",
-		"COPY zeros /":                                   "[/zeros]", // compresses better than older nodes accept
+		"COPY zeros /":                                   "[/zeros]", // compresses very well
 		"COPY a d/b x":                                   "[/x]",
 		"COPY none /":                                    "Dockerfile:2: file not found in build context",
 		"COPY --chown=nobody a /":                        "[/a]",

@@ -27,7 +27,7 @@ func small(t *testing.T) *node {
 	t.Cleanup(func() { _ = os.RemoveAll(dir) })
 	n := &node{dir: dir, users: map[string][]images.User{}}
 	n.reopen(t, func(c *options) {
-		c.Limits = layers.Limits{Bytes: 1 << 20, Ratio: 100, Free: 64 << 10, Entries: 1000, Window: 1 << 20}
+		c.Limits = layers.Limits{Bytes: 1 << 20, Entries: 1000, Window: 1 << 20}
 		c.Logger = slog.New(slog.DiscardHandler)
 	})
 	return n

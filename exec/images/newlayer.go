@@ -74,9 +74,6 @@ func (w *Workspace) AddLayer(ctx context.Context, write func(io.Writer) error) (
 	if !w.Hold(l) {
 		_, _, err = blob.Commit()
 	}
-	if err == nil && m.tooDense {
-		l.Blob, err = w.uncompressed(ctx, l, m.plain)
-	}
 	if err != nil {
 		return Layer{}, err
 	}
@@ -86,34 +83,16 @@ func (w *Workspace) AddLayer(ctx context.Context, write func(io.Writer) error) (
 	return l, staged.Commit(ctx, l.DiffID, l.Blob.Digest)
 }
 
-// uncompressed stores the plain tar of a layer as a blob.
-func (w *Workspace) uncompressed(ctx context.Context, l Layer, size int64) (ocispec.Descriptor, error) {
-	plain := ocispec.Descriptor{MediaType: ocispec.MediaTypeImageLayer, Digest: l.DiffID, Size: size}
-	f, err := w.s.blobs.Reader(l.Blob.Digest)
-	if err != nil {
-		return plain, err
-	}
-	defer f.Close()
-	z, err := gzip.NewReader(f)
-	if err != nil {
-		return plain, err
-	}
-	return plain, w.s.KeepBlob(ctx, plain, z, nil)
-}
-
 // layerMeter compares a new layer with the limits.
 type layerMeter struct {
 	limits     layers.Limits
 	plain      int64
 	compressed content.Counter
-	// tooDense says that the layer compresses better than older nodes accept.
-	tooDense bool
 }
 
 func (m *layerMeter) Write(p []byte) (int, error) {
 	if m.plain += int64(len(p)); m.plain > m.limits.Bytes {
 		return 0, catalog.InvalidDocument("a layer is larger than %d bytes", m.limits.Bytes)
 	}
-	m.tooDense = m.tooDense || m.plain > m.limits.Free && m.plain/m.limits.Ratio > m.compressed.N
 	return len(p), nil
 }

@@ -44,9 +44,6 @@ var ErrRefused = errors.New("layer refused")
 type Limits struct {
 	// Bytes is the largest uncompressed size.
 	Bytes int64
-	// Ratio is how many times larger than its compressed form a new layer of more than Free
-	// bytes may be: older nodes of the swarm unpack no denser ones. The store itself does.
-	Ratio, Free int64
 	// Entries is the largest number of files.
 	Entries int
 	// Window is the largest window of a zstd frame, or dictionary of an xz block.
@@ -55,7 +52,7 @@ type Limits struct {
 
 // DefaultLimits returns limits that all usual images keep.
 func DefaultLimits() Limits {
-	return Limits{Bytes: 10 << 30, Ratio: 100, Free: 64 << 20, Entries: 2_000_000, Window: 128 << 20}
+	return Limits{Bytes: 10 << 30, Entries: 2_000_000, Window: 128 << 20}
 }
 
 // Info describes an unpacked layer. It is stored as JSON beside the files.

@@ -74,14 +74,12 @@ func TestUnpack_MakesDevices(t *testing.T) {
 
 func TestUnpack_TakesLayersOfZeros(t *testing.T) {
 	const size = 1 << 20
-	limits := layers.DefaultLimits()
-	limits.Free = size / 16
 	for name, plain := range map[string][]byte{
 		"written out": tarOf(t, file{name: "hole", body: string(make([]byte, size))}),
 		"sparse":      sparse(size),
 	} {
 		t.Run(name, func(t *testing.T) {
-			s, _ := store(t, limits)
+			s, _ := store(t, layers.DefaultLimits())
 			d := digest.FromBytes(plain)
 			if err := s.Unpack(t.Context(), d, "", source(gzipped(t, plain))); err != nil {
 				t.Fatal(err)

@@ -2,7 +2,6 @@ package volumecmd
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"strconv"
 	"time"
@@ -162,9 +161,6 @@ func (c commands) runRestore(ctx context.Context, name string, req api.RestoreRe
 	req.DryRun = true
 	if err := apiclient.Post(ctx, c.docker.Client(), path(name, "restore"), req, &r); err != nil {
 		return explain(err)
-	}
-	if req.Together && len(r.With) == 0 {
-		return errors.New("the manager runs a version of Skep without '--together': update it, or stop the service and restore each volume by itself")
 	}
 	c.describe(name, r)
 	if r.Replaces && req.Snapshot == "" {

@@ -87,8 +87,6 @@ func (c commands) runPromote(ctx context.Context, name string, o promoteOptions)
 		return c.startEmpty(ctx, name, o.yes)
 	case err != nil:
 		return err
-	case o.data != "" && !proposal.Replace:
-		return errors.New("this manager runs an older version of Skep that does not support --data: update it, or use another manager")
 	}
 	c.explainProposal(proposal)
 	if err = c.confirm("Promote?", o.yes); err != nil {

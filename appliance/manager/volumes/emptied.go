@@ -45,12 +45,7 @@ func (r *reconciler) isUnexpectedlyEmpty(v *object.Volume, home *dir) bool {
 	justChosen := rules.Chosen(r.snap, v) && !home.Found
 	chosenEmpty := justChosen && !slices.ContainsFunc(v.Copies, usableWithFiles)
 
-	// An older version of Skep does not report LeftEmpty. If a move has just stopped a running task, and the node has not
-	// restarted, we assume that this task left the home empty.
-	stoppedByMove := v.Move != nil && v.Move.Served && !home.Found
-	emptiedByTask := home.LeftEmpty || stoppedByMove
-
-	explained := emptiedByTask || chosenEmpty || rules.OptionsOf(v).MayShrink
+	explained := home.LeftEmpty || chosenEmpty || rules.OptionsOf(v).MayShrink
 	return home.Empty && home.Unconfirmed && !explained
 }
 
