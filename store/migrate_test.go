@@ -70,7 +70,7 @@ func TestMigrate_OlderFormsBecomeFields(t *testing.T) {
 // withLevel7Fields writes one object for each field that level 6 holds in a text.
 func withLevel7Fields(tx *store.Tx) {
 	c := object.Copy(tx.Base().Cluster())
-	c.Accepted = []object.Acceptance{{Key: "k", Code: "c", Wording: 2}}
+	c.Acknowledged = []object.Acknowledgement{{Key: "k", Code: "c", Wording: 2}}
 	tx.Update(c)
 	tx.Create(&object.Task{ID: "t", Status: swarm.TaskStatus{Message: "started"}, Served: object.Served{Ports: []uint16{80}}})
 	tx.Create(&object.Stack{ID: "s", Variables: &object.StackVariables{Supplied: map[string][]string{".env": {"A"}}}})
@@ -110,8 +110,8 @@ func TestLevel7_IsStoredOnlyOnceTheSwarmHasIt(t *testing.T) {
 			task, _ := snap.Tasks.Get("t")
 			stack, _ := snap.Stacks.Get("s")
 			hasServed := task.Status.Message == "started" && len(task.Served.Ports) == 1
-			if !hasServed || snap.Cluster().Accepted[0].Wording != 2 || len(stack.Variables.Supplied) != 1 {
-				t.Errorf("at level %d: %+v, %+v, %+v", level, task, snap.Cluster().Accepted, stack.Variables)
+			if !hasServed || snap.Cluster().Acknowledged[0].Wording != 2 || len(stack.Variables.Supplied) != 1 {
+				t.Errorf("at level %d: %+v, %+v, %+v", level, task, snap.Cluster().Acknowledged, stack.Variables)
 			}
 		}
 		if !bytes.Equal(save(t, restored.Snapshot()), saved) {

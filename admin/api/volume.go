@@ -68,7 +68,7 @@ type VolumeCopy struct {
 	Up   bool
 	// Taken is the instant from which a promotion would go on, with the volume's group. It is zero while the copy is not whole.
 	Taken time.Time `json:",omitzero"`
-	// Size and Files are those of its last round, if Measured is set.
+	// Size and Files are those of its last sync, if Measured is set.
 	Size, Files int64 `json:",omitzero"`
 	Measured    bool  `json:",omitzero"`
 	// Standby is set if it is kept up to date.

@@ -4,7 +4,7 @@ import "time"
 
 // These are the bodies of the requests below /skep/volumes/{name}. A swarm volume has its data on one node,
 // its home. A promotion replaces that data, usually because the home is lost: with another directory on some node (a
-// [Piece]), with a backup, or with nothing.
+// [DataDir]), with a backup, or with nothing.
 //
 // Promotions and restores can lose writes, so each takes two requests. The first returns what would happen, and the
 // client shows that to the user. For a promotion, the client then sends the same [Promotions] back as the
@@ -34,9 +34,9 @@ type Promotion struct {
 	Volume, Node, NodeID string
 	// Taken is zero unless the data is a copy of the volume.
 	Taken time.Time `json:",omitzero"`
-	// Data is the chosen piece, and Others are those that are passed over.
-	Data   *Piece  `json:",omitzero"`
-	Others []Piece `json:",omitzero"`
+	// Data is the chosen data directory, and Others are those that are passed over.
+	Data   *DataDir  `json:",omitzero"`
+	Others []DataDir `json:",omitzero"`
 	// Stays is set if the data is that of the home, whose tasks go on running.
 	Stays bool `json:",omitzero"`
 	// Unreached is the present home, if that is down.
@@ -75,8 +75,8 @@ type Fill struct {
 	Size, Files int64
 	Epoch       uint64
 	// Others and Unreached are those of [Promotion].
-	Others    []Piece `json:",omitzero"`
-	Unreached string  `json:",omitzero"`
+	Others    []DataDir `json:",omitzero"`
+	Unreached string    `json:",omitzero"`
 }
 
 // BackupRequest makes a backup now.

@@ -26,7 +26,7 @@ func (v view) findProblems(ctx context.Context, c client.APIClient) ([]problems.
 		Now: time.Now(), Info: v.info.Swarm, Nodes: v.nodes, Services: v.services, Tasks: v.tasks, Network: v.network,
 	})
 	for i := range all {
-		all[i].ID = "" // such a node cannot accept them
+		all[i].ID = "" // such a node cannot acknowledge them
 	}
 	for _, w := range v.info.Warnings {
 		all = append(all, problems.New(problems.Unclassified, "", w))

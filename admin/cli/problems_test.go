@@ -7,7 +7,7 @@ import (
 	"skep/admin/problems"
 )
 
-func TestLines_OfferToAcceptOnlyWarnings(t *testing.T) {
+func TestLines_OfferToAcknowledgeOnlyWarnings(t *testing.T) {
 	got := lines([]problems.Problem{
 		{ID: "11111111", Severity: problems.Critical, What: "the disk is full"},
 		{ID: "22222222", Severity: problems.Warning, What: "the disk is nearly full"},

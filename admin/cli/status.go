@@ -55,7 +55,7 @@ func statusCommand(docker command.Cli) *cobra.Command {
 			if v.problems, err = v.findProblems(cmd.Context(), docker.Client()); err != nil {
 				return err
 			}
-			if v.accepted, err = v.findAccepted(cmd.Context(), docker.Client()); err != nil {
+			if v.acknowledged, err = v.findAcknowledged(cmd.Context(), docker.Client()); err != nil {
 				return err
 			}
 			v.ports = v.findPorts(cmd.Context(), docker.Client())
@@ -86,11 +86,11 @@ type view struct {
 	// unconfirmed has the time of the last change of each node of which nobody knows what it runs.
 	unconfirmed map[string]time.Time
 	// network is nil if the server does not report it.
-	network  *object.NetworkHealth
-	ports    api.Ports
-	problems []problems.Problem
-	accepted []problems.Accepted
-	deleted  []api.Deletion
+	network      *object.NetworkHealth
+	ports        api.Ports
+	problems     []problems.Problem
+	acknowledged []problems.Acknowledgement
+	deleted      []api.Deletion
 }
 
 func (v view) locked() bool { return v.info.Swarm.LocalNodeState == swarm.LocalNodeStateLocked }
@@ -190,9 +190,9 @@ func (v view) print(out io.Writer) error {
 			fmt.Fprintf(w, "  %s\n", n)
 		}
 	}
-	if len(v.accepted) > 0 {
+	if len(v.acknowledged) > 0 {
 		fmt.Fprint(w, "\nACCEPTED\n")
-		for _, a := range v.accepted {
+		for _, a := range v.acknowledged {
 			fmt.Fprintf(w, "  %s\n    by %s until %s; to undo that: %s\n", oneLine(a.What), oneLine(a.By), endOf(a), oneLine(renamed("skep status unack "+a.ID)))
 		}
 	}

@@ -18,9 +18,10 @@ import (
 	"skep/store/schedule"
 )
 
-const acceptedRoute = "/skep/problems/accepted"
+const acknowledgedRoute = "/skep/problems/accepted"
 
-// ackCommand returns skep status ack. An accepted warning causes no alert until it changes, or until --for has passed.
+// ackCommand returns skep status ack. An acknowledged warning causes no alert until it changes, or until --for has
+// passed.
 func ackCommand(docker command.Cli) *cobra.Command {
 	var period string
 	var listOnly bool
@@ -34,7 +35,7 @@ func ackCommand(docker command.Cli) *cobra.Command {
 			case listOnly && (len(names) > 0 || timed):
 				return errors.New("--list cannot be combined with a problem or with --for")
 			case listOnly:
-				return listAccepted(cmd.Context(), docker)
+				return listAcknowledgements(cmd.Context(), docker)
 			case len(names) == 0:
 				return errors.New("specify a problem: 'skep status' shows the ID of each warning, and 'skep status ack --list' shows the acknowledged ones")
 			case timed && (!valid || length <= 0):
@@ -42,7 +43,7 @@ func ackCommand(docker command.Cli) *cobra.Command {
 			}
 			var failures []error
 			for _, name := range names {
-				failures = append(failures, accept(cmd.Context(), docker, problems.AcceptRequest{Problem: name, For: length}))
+				failures = append(failures, acknowledge(cmd.Context(), docker, problems.AcknowledgeRequest{Problem: name, For: length}))
 			}
 			return errors.Join(failures...)
 		},
@@ -59,36 +60,36 @@ func unackCommand(docker command.Cli) *cobra.Command {
 		RunE: func(cmd *cobra.Command, names []string) error {
 			var failures []error
 			for _, name := range names {
-				failures = append(failures, unaccept(cmd.Context(), docker, name))
+				failures = append(failures, unacknowledge(cmd.Context(), docker, name))
 			}
 			return errors.Join(failures...)
 		},
 	}
 }
 
-func accept(ctx context.Context, docker command.Cli, req problems.AcceptRequest) error {
-	var a problems.Accepted
-	if err := apiclient.Post(ctx, docker.Client(), acceptedRoute, req, &a); err != nil {
+func acknowledge(ctx context.Context, docker command.Cli, req problems.AcknowledgeRequest) error {
+	var a problems.Acknowledgement
+	if err := apiclient.Post(ctx, docker.Client(), acknowledgedRoute, req, &a); err != nil {
 		return err
 	}
 	_, err := fmt.Fprintf(docker.Out(), "%s is acknowledged until %s: %s\n", oneLine(a.ID), endOf(a), oneLine(a.What))
 	return err
 }
 
-func unaccept(ctx context.Context, docker command.Cli, name string) error {
+func unacknowledge(ctx context.Context, docker command.Cli, name string) error {
 	if name == "" {
 		return errors.New("the name of a problem is empty: run 'skep status ack --list' to see the IDs")
 	}
-	if err := apiclient.Call(ctx, docker.Client(), http.MethodDelete, acceptedRoute+"/"+url.PathEscape(name), nil); err != nil {
+	if err := apiclient.Call(ctx, docker.Client(), http.MethodDelete, acknowledgedRoute+"/"+url.PathEscape(name), nil); err != nil {
 		return err
 	}
 	_, _ = fmt.Fprintln(docker.Out(), name)
 	return nil
 }
 
-func listAccepted(ctx context.Context, docker command.Cli) error {
-	var all []problems.Accepted
-	if err := apiclient.Get(ctx, docker.Client(), acceptedRoute, &all); err != nil {
+func listAcknowledgements(ctx context.Context, docker command.Cli) error {
+	var all []problems.Acknowledgement
+	if err := apiclient.Get(ctx, docker.Client(), acknowledgedRoute, &all); err != nil {
 		return err
 	}
 	w := tabwriter.NewWriter(docker.Out(), 0, 8, 3, ' ', 0)
@@ -103,20 +104,20 @@ func listAccepted(ctx context.Context, docker command.Cli) error {
 	return w.Flush()
 }
 
-func endOf(a problems.Accepted) string {
+func endOf(a problems.Acknowledgement) string {
 	if a.Until.IsZero() {
 		return "it changes"
 	}
 	return a.Until.Local().Format("2006-01-02 15:04:05 MST")
 }
 
-// findAccepted returns the accepted problems that exist now. A node that is locked or older has none.
-func (v view) findAccepted(ctx context.Context, c client.APIClient) (present []problems.Accepted, err error) {
+// findAcknowledged returns the acknowledged problems that exist now. A node that is locked or older has none.
+func (v view) findAcknowledged(ctx context.Context, c client.APIClient) (present []problems.Acknowledgement, err error) {
 	if v.locked() {
 		return nil, nil
 	}
-	var all []problems.Accepted
-	if err = apiclient.Get(ctx, c, acceptedRoute, &all); errors.Is(err, apiclient.ErrNoRoute) {
+	var all []problems.Acknowledgement
+	if err = apiclient.Get(ctx, c, acknowledgedRoute, &all); errors.Is(err, apiclient.ErrNoRoute) {
 		return nil, nil
 	}
 	for _, a := range all {

@@ -24,9 +24,9 @@ type statusRecord struct {
 	Services []serviceRecord
 	Ports    api.Ports `json:",omitzero"`
 	Notes    []string
-	// Problems are those that nobody has accepted.
+	// Problems are those that nobody has acknowledged.
 	Problems []problems.Problem
-	Accepted []problems.Accepted `json:",omitempty"`
+	Accepted []problems.Acknowledgement `json:",omitempty"`
 }
 
 type nodeRecord struct {
@@ -51,7 +51,7 @@ func (v view) printJSON(out io.Writer) error {
 	r := statusRecord{
 		Node: v.info.Name, NodeID: s.NodeID, Version: v.info.ServerVersion, State: s.LocalNodeState, Manager: s.ControlAvailable, Stale: v.stale(),
 		Nodes: []nodeRecord{}, Services: []serviceRecord{}, Notes: append([]string{}, v.notes()...), Problems: append([]problems.Problem{}, v.problems...),
-		Accepted: v.accepted, Ports: v.ports,
+		Accepted: v.acknowledged, Ports: v.ports,
 	}
 	for _, n := range v.nodes {
 		r.Nodes = append(r.Nodes, nodeRecord{

@@ -52,12 +52,12 @@ type Config struct {
 	Events     *eventlog.Journal
 	// VolumeBackups lists the backups of a swarm volume. It may be nil.
 	VolumeBackups volumeapi.ListBackups
-	// VolumePieces lists the data of volumes on a node. It may be nil.
-	VolumePieces volumeapi.ListPieces
-	// DiscardPiece deletes one of those. It may be nil if VolumePieces is.
-	DiscardPiece volumeapi.DiscardPiece
-	// PreparePiece builds one of those. It may be nil if VolumePieces is.
-	PreparePiece volumeapi.PreparePiece
+	// VolumeDataDirs lists the data of volumes on a node. It may be nil.
+	VolumeDataDirs volumeapi.ListDataDirs
+	// DiscardDataDir deletes one of those. It may be nil if VolumeDataDirs is.
+	DiscardDataDir volumeapi.DiscardDataDir
+	// PrepareDataDir builds one of those. It may be nil if VolumeDataDirs is.
+	PrepareDataDir volumeapi.PrepareDataDir
 	// VolumeFiles are the files of Volumes. It may be nil.
 	VolumeFiles volumeapi.Files
 	// LocalNetworks changes those of Networks that are not the swarm's.
@@ -162,7 +162,7 @@ func New(c Config) (*API, error) {
 	a.parts.guard = &hostaccess.Guard{Router: a.Router, Swarm: c.Swarm, State: a.State, Nodes: a.Nodes, Networks: c.Networks, Volumes: c.Volumes}
 	a.SwarmVolumes = &volumeapi.API{
 		Editor: &volumeapi.Editor{State: a.State, Nodes: a.Nodes, Local: c.Volumes, Backups: c.VolumeBackups},
-		Router: a.Router, Pieces: c.VolumePieces, Discard: c.DiscardPiece, Prepare: c.PreparePiece, ChooseHome: c.ChooseHome,
+		Router: a.Router, DataDirs: c.VolumeDataDirs, Discard: c.DiscardDataDir, Prepare: c.PrepareDataDir, ChooseHome: c.ChooseHome,
 	}
 	a.addSkep(&c)
 	a.addHost(&c)

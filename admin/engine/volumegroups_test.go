@@ -58,7 +58,7 @@ func TestVolume_ThatGoesBackAloneWarnsOfTheOthers(t *testing.T) {
 	w.settle("wal", "wrk1id")
 	w.set("pg", func(v *object.Volume) { v.Copies = []object.VolumeCopy{{Node: w.m.nodeID, Epoch: 1, Taken: 1}} })
 	w.backups = []object.Backup{{ID: "own", Series: w.record("pg").ID, Taken: 1}}
-	standby := volumes.Piece{Node: w.m.nodeID, ID: w.record("pg").ID, Role: volumes.Copy}
+	standby := volumes.DataDir{Node: w.m.nodeID, ID: w.record("pg").ID, Role: volumes.Copy}
 
 	const warning = "Volume wal, which the same tasks use, keeps its current data"
 	if shown := w.do("GET /skep/volumes/pg/promotions?group=1&data="+standby.Handle(), "", ""); !strings.Contains(shown, warning) || !strings.Contains(shown, `"Followers":["wal"]`) {

@@ -17,11 +17,11 @@ import (
 )
 
 // unevenGroup has a task that runs on wrk1, whose volumes pg and wal are in doubt. Their standby is node1, where pg is
-// one round ahead, so a promotion takes it back to the instant 10.
+// one sync ahead, so a promotion takes it back to the instant 10.
 type unevenGroup struct {
 	*volumeSwarm
 
-	pieces []volumes.Piece
+	dirs []volumes.DataDir
 	// afterBuild returns the result of a request that has built a state.
 	afterBuild func() error
 	built      []string
@@ -31,9 +31,9 @@ func newUnevenGroup(t *testing.T) *unevenGroup {
 	t.Helper()
 	g := &unevenGroup{afterBuild: func() error { return nil }}
 	g.volumeSwarm = newVolumeSwarm(t, func(c *engine.Config) {
-		c.PreparePiece = g.prepare
-		c.VolumePieces = func(_ context.Context, node string, _ volumeapi.Measured) ([]volumes.Piece, error) {
-			return slices.DeleteFunc(slices.Clone(g.pieces), func(p volumes.Piece) bool { return p.Node != node }), nil
+		c.PrepareDataDir = g.prepare
+		c.VolumeDataDirs = func(_ context.Context, node string, _ volumeapi.Measured) ([]volumes.DataDir, error) {
+			return slices.DeleteFunc(slices.Clone(g.dirs), func(d volumes.DataDir) bool { return d.Node != node }), nil
 		}
 	})
 	g.put(withMounts("db", 1, swarmMount("pg", "copies=2"), swarmMount("wal", "copies=2")), "")
@@ -46,23 +46,23 @@ func newUnevenGroup(t *testing.T) *unevenGroup {
 		})
 		id := g.record(name).ID
 		task.Volumes = append(task.Volumes, object.TaskVolume{ID: id, Epoch: 1})
-		g.pieces = append(g.pieces, volumes.Piece{Node: g.m.nodeID, Key: name, Role: volumes.Copy, ID: id, Name: name, Epoch: 1, Whole: true, Taken: 10})
+		g.dirs = append(g.dirs, volumes.DataDir{Node: g.m.nodeID, Key: name, Role: volumes.Copy, ID: id, Name: name, Epoch: 1, Whole: true, Taken: 10})
 	}
 	g.m.store.Write(t, func(tx *store.Tx) {
 		svc, _ := tx.Base().Services.Find("db")
 		task.ServiceID, task.SpecVersion = svc.ID, svc.SpecVersion
 		tx.Create(task)
 	})
-	g.round(0)
+	g.sync(0)
 	return g
 }
 
-// round refreshes the copy pieces[i].
-func (g *unevenGroup) round(i int) {
-	state := g.pieces[i]
+// sync refreshes the copy dirs[i].
+func (g *unevenGroup) sync(i int) {
+	state := g.dirs[i]
 	state.Role, state.Key = volumes.Earlier, fmt.Sprint(state.ID, "@", state.Taken)
-	g.pieces[i].Taken++
-	g.pieces = append(g.pieces, state)
+	g.dirs[i].Taken++
+	g.dirs = append(g.dirs, state)
 }
 
 func (g *unevenGroup) stopsTask() bool {
@@ -75,12 +75,12 @@ func (g *unevenGroup) prepare(_ context.Context, _, key, _, _ string) (string, e
 	if g.stopsTask() {
 		g.t.Error("the task is stopped before the build")
 	}
-	p := &g.pieces[slices.IndexFunc(g.pieces, func(p volumes.Piece) bool { return p.Key == key })]
-	if p.Role == volumes.Aside {
+	d := &g.dirs[slices.IndexFunc(g.dirs, func(d volumes.DataDir) bool { return d.Key == key })]
+	if d.Role == volumes.Aside {
 		return key, nil
 	}
-	p.Role = volumes.Aside
-	g.built = append(g.built, p.Name)
+	d.Role = volumes.Aside
+	g.built = append(g.built, d.Name)
 	return key, g.afterBuild()
 }
 
@@ -115,16 +115,16 @@ func TestPromote_ThatIsInterruptedChangesNothingAndCanBeRepeated(t *testing.T) {
 	g.wantBuiltAndPromoted("pg")
 }
 
-func TestPromote_KeepsItsInstantIfARoundArrivesDuringTheBuild(t *testing.T) {
+func TestPromote_KeepsItsInstantIfASyncArrivesDuringTheBuild(t *testing.T) {
 	g := newUnevenGroup(t)
-	g.afterBuild = func() error { g.round(1); return nil }
+	g.afterBuild = func() error { g.sync(1); return nil }
 	g.promote("")
 	g.wantBuiltAndPromoted("pg", "wal")
 }
 
 func TestPromote_IsRefusedIfItsInstantIsGoneAfterTheBuild(t *testing.T) {
 	g := newUnevenGroup(t)
-	g.afterBuild = func() error { g.pieces[1].Taken++; return nil }
+	g.afterBuild = func() error { g.dirs[1].Taken++; return nil }
 	g.promote("volume wal is unchanged")
 }
 

@@ -70,9 +70,9 @@ func (f *families) node(s Sample) {
 
 // problems counts all problems, and on a manager those of each node.
 func (f *families) problems(facts problems.Facts) {
-	withAccepted := problems.All(facts)
-	all, byNode := problems.Open(withAccepted), map[string]int{}
-	f.gauge("skep_accepted_problems", "The number of acknowledged problems. The other problem metrics exclude them.", float64(len(withAccepted)-len(all)), nil)
+	withAcknowledged := problems.All(facts)
+	all, byNode := problems.Open(withAcknowledged), map[string]int{}
+	f.gauge("skep_accepted_problems", "The number of acknowledged problems. The other problem metrics exclude them.", float64(len(withAcknowledged)-len(all)), nil)
 	f.gauge("skep_node_problems", "The number of problems that `skep status` shows on this node.", float64(len(all)), nil)
 	for _, p := range all {
 		byNode[p.Node]++

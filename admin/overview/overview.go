@@ -27,9 +27,9 @@ type Status struct {
 	Unavailable string `json:",omitempty"`
 	// Stale is set if there is no leader: the other tables may be old.
 	Stale bool `json:",omitempty"`
-	// Problems are those that nobody has accepted.
+	// Problems are those that nobody has acknowledged.
 	Problems []problems.Problem
-	Accepted []problems.Accepted `json:",omitempty"`
+	Accepted []problems.Acknowledgement `json:",omitempty"`
 }
 
 // Changes returns the records that are new or differ, and nil for each that is gone.

@@ -12,16 +12,16 @@ import (
 	"skep/store/object"
 )
 
-// An accepted problem opens again when it changes. [Problem.Key] says which problem it is, and [Problem.Code] what
+// An acknowledged problem opens again when it changes. [Problem.Key] says which problem it is, and [Problem.Code] what
 // state it is in. Neither depends on the sentence of its kind, but the code depends on the words of the reason.
 
 // currentWording is the version of those words. Increase it in a version that rewords reasons, or the errors that they
-// quote. Otherwise the upgrade would cancel the users' acceptances.
+// quote. Otherwise the upgrade would cancel the users' acknowledgements.
 const currentWording = 2
 
-// hasChanged reports whether p, which has the key of a, is known to differ from what the user has accepted. A code from
+// hasChanged reports whether p, which has the key of a, is known to differ from what the user has acknowledged. A code from
 // another wording cannot show that.
-func hasChanged(a object.Acceptance, p Problem) bool {
+func hasChanged(a object.Acknowledgement, p Problem) bool {
 	return a.Wording == currentWording && a.Code != p.Code
 }
 

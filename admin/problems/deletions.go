@@ -34,8 +34,8 @@ func (d Disk) deletedLately() string {
 	return strings.Join(all, "; ")
 }
 
-// diskDeletions reports the deletions that are not routine. Names and numbers are details, so that an accepted problem
-// stays accepted while the node deletes more.
+// diskDeletions reports the deletions that are not routine. Names and numbers are details, so that an acknowledged
+// problem stays acknowledged while the node deletes more.
 func diskDeletions(d Disk) (all []Problem) {
 	for _, each := range d.Deleted {
 		isReported := slices.ContainsFunc(all, func(p Problem) bool { return p.Kind == each.Problem })

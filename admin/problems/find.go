@@ -138,10 +138,10 @@ type found struct {
 	own, reported bool
 }
 
-// Find returns the problems that nobody has accepted.
+// Find returns the problems that nobody has acknowledged.
 func Find(f Facts) []Problem { return Open(All(f)) }
 
-// All returns all problems, also the accepted ones.
+// All returns all problems, also the acknowledged ones.
 func All(f Facts) []Problem {
 	if len(f.Nodes) == 0 { // a worker cannot tell whether a service that has left it still exists
 		f.Own = slices.DeleteFunc(slices.Clone(f.Own), func(p Problem) bool { return p.Elsewhere })

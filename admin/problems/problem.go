@@ -34,9 +34,9 @@ type Problem struct {
 	// for another machine. Advice that is no command is among the details.
 	Hint string `json:",omitempty"`
 
-	// ID is the name by which a user accepts it, and Accepted is set if one has. Nodes send neither.
-	ID       string    `cbor:"-" json:",omitempty"`
-	Accepted *Accepted `cbor:"-" json:"-"`
+	// ID is the name by which a user acknowledges it, and Acknowledged is set if one has. Nodes send neither.
+	ID           string           `cbor:"-" json:",omitempty"`
+	Acknowledged *Acknowledgement `cbor:"-" json:"-"`
 	// Brief makes it a warning of "docker info", too; see [Brief].
 	Brief bool `cbor:"-" json:"-"`
 	// Blocks is set if no task can mount the volume that it is about. A task that waits for that is no second problem.

@@ -50,8 +50,8 @@ type Facts struct {
 	Checks []func(Facts) []Problem
 	// Reports are what the other nodes find of themselves; empty on workers.
 	Reports Reports
-	// Accepted are the acceptances of problems. A worker has those of its own.
-	Accepted []object.Acceptance
+	// Acknowledged has the stored acknowledgements. A worker has only those of its own problems.
+	Acknowledged []object.Acknowledgement
 	// Memory has the starts of the problems that earlier looks have found. [Find] updates it. It may be nil.
 	Memory *Memory
 

@@ -15,10 +15,10 @@ import (
 )
 
 // Before its machine ends, a node waits until the standby copies of its volumes have every write. Maintenance stops
-// the tasks, and the leader sends the last rounds (appliance/manager/volumes).
+// the tasks, and the leader sends the last syncs (appliance/manager/volumes).
 
 const (
-	// handOverTimeout limits the wait for the tasks to stop and for the rounds.
+	// handOverTimeout limits the wait for the tasks to stop and for the syncs.
 	handOverTimeout = 5 * time.Minute
 	// electionTimeout is how long the managers may fail to answer. When a UPS shuts all machines down, they never will.
 	electionTimeout = 15 * time.Second
@@ -51,12 +51,12 @@ func (n *Maintenance) HandOver(ctx context.Context) {
 	if len(n.Volumes.Shutdown().Stopped) == 0 {
 		return
 	}
-	if err := n.awaitLastRounds(ctx); err != nil {
+	if err := n.awaitLastSyncs(ctx); err != nil {
 		n.Logger.WarnContext(ctx, "shutting down before the latest writes to volumes were synced to their copies", "err", err)
 	}
 }
 
-func (n *Maintenance) awaitLastRounds(ctx context.Context) error {
+func (n *Maintenance) awaitLastSyncs(ctx context.Context) error {
 	began := time.Now()
 	answered, stopping := began, false
 	for {

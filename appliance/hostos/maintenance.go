@@ -101,7 +101,7 @@ func (n *Maintenance) answerMaintenance(ctx context.Context, from pki.Node, m *m
 			spec, changed = outOfService(old.Spec, elsewhere(snapshot, from.ID))
 		}
 		if m.Begin && volumes.HandsOver(snapshot, from.ID) {
-			spec, changed = inMaintenance(old.Spec) // its tasks have to stop for the last round, also if it is drained already
+			spec, changed = inMaintenance(old.Spec) // its tasks have to stop for the last sync, also if it is drained already
 		}
 		answer := &maintenance{Begin: m.Begin, Drained: spec.Availability == swarm.NodeAvailabilityDrain}
 		if !changed {

@@ -77,7 +77,7 @@ func (s *Shutdown) leave(ctx context.Context, powersOff bool) {
 		return
 	}
 	if n == nil {
-		(*announce)(ctx, func() {}) // without keys no round can be sent, so the volumes have to wait
+		(*announce)(ctx, func() {}) // without keys no sync can be sent, so the volumes have to wait
 		return
 	}
 	n.Volumes.BeginShutdown(powersOff)

@@ -29,7 +29,7 @@ func (a *API) staged(name string) string { return filepath.Join(a.Dir, name, "da
 // originOf returns the file with the ID of the machine that a copy is from.
 func (a *API) originOf(name string) string { return filepath.Join(a.Dir, name, "origin") }
 
-// copyIn makes one round from Docker's volume to the staged directory.
+// copyIn makes one sync from Docker's volume to the staged directory.
 func (j *job) copyIn(ctx context.Context) (result api.MigrateResult, err error) {
 	if j.has(ctx, j.Volume) {
 		// place would fail on its files, and by then the services have stopped.
@@ -154,29 +154,29 @@ func checkOneFileSystem(a, b string) error {
 	return nil
 }
 
-// copy makes one round. The last one is verified and synced. It fails if a file changes meanwhile, or if
+// copy makes one sync. The last one is verified, and flushed to disk. It fails if a file changes meanwhile, or if
 // a container has the volume before or after it, because the copy could then lack writes.
-func (j *job) copy(ctx context.Context, round func() (treesync.Result, error)) (result api.MigrateResult, err error) {
+func (j *job) copy(ctx context.Context, syncOnce func() (treesync.Result, error)) (result api.MigrateResult, err error) {
 	if j.Last {
 		if err = j.checkAtRest(ctx); err != nil {
 			return result, err
 		}
 	}
-	done, err := round()
+	done, err := syncOnce()
 	if err == nil && j.Last {
 		err = j.checkAtRest(ctx)
 	}
 	return api.MigrateResult{Size: done.Size, Sent: done.Sent}, err
 }
 
-// send sends a directory. Before the last round its containers still write, so the round is a live one.
+// send sends a directory. Before the last sync its containers still write, so the sync is a live one.
 func send(ctx context.Context, peer io.ReadWriter, from string, step api.MigrateStep) (treesync.Result, error) {
 	return treesync.Send(ctx, peer, from, treesync.SendOptions{Source: step.DockerNode + from, Live: !step.Last, Note: []byte(step.Round)})
 }
 
 func receive(ctx context.Context, peer io.ReadWriter, to string, step api.MigrateStep) (treesync.Result, error) {
 	return treesync.Receive(ctx, peer, to, treesync.ReceiveOptions{Accept: func([]byte) error {
-		// The last copy of a move that was given up still counts as whole, and a live round must not
+		// The last copy of a move that was given up still counts as whole, and a live sync must not
 		// write to a whole copy. The sender has the newer data, so the note can go.
 		if note, _ := treesync.Note(to); len(note) > 0 && !step.Last {
 			return treesync.Release(to)
@@ -185,7 +185,7 @@ func receive(ctx context.Context, peer io.ReadWriter, to string, step api.Migrat
 	}})
 }
 
-// transfer makes a round between two directories of this machine.
+// transfer makes a sync between two directories of this machine.
 func transfer(ctx context.Context, from, to string, step api.MigrateStep) (treesync.Result, error) {
 	pair, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0)
 	if err != nil {

@@ -60,7 +60,7 @@ func inode(path string) (string, error) {
 	return fmt.Sprint(s.Ino), nil
 }
 
-// copyOut makes one round from the node's volume to the kept one.
+// copyOut makes one sync from the node's volume to the kept one.
 func (j *job) copyOut(ctx context.Context) (result api.MigrateResult, err error) {
 	if !j.has(ctx, j.Volume) || !j.Volumes.IsDirectory(j.Volume) {
 		return result, errors.New("this node does not have the volume's data")

@@ -109,12 +109,12 @@ func TestFind_ShowsTheFailuresOfAServiceOnceAndOnlyForItsSpec(t *testing.T) {
 	}
 }
 
-func TestAccept_HoldsWhileAServiceKeepsCrashingOnOtherNodes(t *testing.T) {
+func TestAcknowledge_HoldsWhileAServiceKeepsCrashingOnOtherNodes(t *testing.T) {
 	f := problemstest.Well()
 	f.Memory = new(problems.Memory)
 	f.Reports.Nodes = []problems.Report{reportOf(f, 1, failingWeb())}
 	var err error
-	f.Accepted, _, err = problems.Accept(nil, problems.All(f), problems.AcceptRequest{Problem: "service-crashes"}, "ann", problemstest.Now())
+	f.Acknowledged, _, err = problems.Acknowledge(nil, problems.All(f), problems.AcknowledgeRequest{Problem: "service-crashes"}, "ann", problemstest.Now())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -122,7 +122,7 @@ func TestAccept_HoldsWhileAServiceKeepsCrashingOnOtherNodes(t *testing.T) {
 	later.Since = problemstest.Now()
 	later.Cause = "failed health check"
 	f.Reports.Nodes = []problems.Report{reportOf(f, 2, later)}
-	if all := problems.All(f); len(all) != 1 || all[0].Accepted == nil {
+	if all := problems.All(f); len(all) != 1 || all[0].Acknowledged == nil {
 		t.Errorf("got %+v", all)
 	}
 }

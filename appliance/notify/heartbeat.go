@@ -25,10 +25,10 @@ const (
 	settling = 10 * time.Second
 )
 
-// holdsPings reports whether a problem stops the pings. One that a user has accepted does not. Neither does the
+// holdsPings reports whether a problem stops the pings. One that a user has acknowledged does not. Neither does the
 // failure of a heartbeat itself, because only a successful ping can end that.
 func holdsPings(p problems.Problem, snap *store.Snapshot) bool {
-	if p.Accepted != nil {
+	if p.Acknowledged != nil {
 		return false
 	}
 	if p.Kind == problems.NotifierFails {

@@ -77,7 +77,7 @@ func TestRun_AFailingHeartbeatIsPostedAndHoldsNoneBack(t *testing.T) {
 	})
 }
 
-func TestRun_AnAcceptedWarningIsNotPostedAndHoldsNoHeartbeatBack(t *testing.T) {
+func TestRun_AnAcknowledgedWarningIsNotPostedAndHoldsNoHeartbeatBack(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.warns.Store(true)
 		w.addHeartbeat("monitor")
@@ -85,7 +85,7 @@ func TestRun_AnAcceptedWarningIsNotPostedAndHoldsNoHeartbeatBack(t *testing.T) {
 		w.expect(30*time.Second, "monitor")
 		c := object.Copy(w.store.Snapshot().Cluster())
 		var err error
-		c.Accepted, _, err = problems.Accept(nil, problems.All(w.facts(t.Context())), problems.AcceptRequest{Problem: "gossip-off", For: time.Hour}, "ann", time.Now())
+		c.Acknowledged, _, err = problems.Acknowledge(nil, problems.All(w.facts(t.Context())), problems.AcknowledgeRequest{Problem: "gossip-off", For: time.Hour}, "ann", time.Now())
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -66,7 +66,7 @@ func (w *world) facts(context.Context) problems.Facts {
 	state := w.store.Snapshot()
 	f.Checks = append(f.Checks, func(f problems.Facts) []problems.Problem { return Problems(f, state) })
 	f.Now = time.Now()
-	f.Accepted = w.store.Snapshot().Cluster().Accepted
+	f.Acknowledged = w.store.Snapshot().Cluster().Acknowledged
 	if w.warns.Load() {
 		f.Own = []problems.Problem{problems.New(problems.GossipOff, "", "no port")}
 	}

@@ -17,12 +17,12 @@ const (
 )
 
 // untold returns the problems that have lasted and whose keys are not in told, the oldest first. An
-// accepted one is not among them. If it was posted before, it stays open until it really ends.
+// acknowledged one is not among them. If it was posted before, it stays open until it really ends.
 func (h *history) untold(n *object.Notifier, told map[string]bool) (all []entry) {
 	for key, s := range h.seen {
 		p := s.problem
 		ownFailure := p.Kind == problems.NotifierFails && p.Subject.Name == n.Name
-		if told[key] || !s.lasted() || !s.last.Equal(h.now) || ownFailure || p.Accepted != nil {
+		if told[key] || !s.lasted() || !s.last.Equal(h.now) || ownFailure || p.Acknowledged != nil {
 			continue
 		}
 		if p.Since.IsZero() || s.first.Before(p.Since) { // one that comes and goes began with its first visit

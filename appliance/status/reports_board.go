@@ -42,8 +42,8 @@ type Receipt struct {
 	Revoked map[string]int64 `cbor:",omitempty"`
 	// Users changes with what the node is told about the users. Only a node that can decode it gets it.
 	Users string `cbor:",omitempty"`
-	// Accepted are the acceptances of the node's problems. Only a node that can decode them gets them.
-	Accepted []object.Acceptance `cbor:",omitempty"`
+	// Acknowledged are the acknowledgements of the node's problems. Only a node that can decode them gets them.
+	Acknowledged []object.Acknowledgement `cbor:"Accepted,omitempty"`
 }
 
 // ReportList has the nodes that have problems or do not report.
@@ -87,17 +87,17 @@ func (b *Board) Put(s *store.Snapshot, node string, r *Report, now time.Time) *R
 	}
 	if n, ok := s.Nodes.Get(node); ok {
 		receipt.Volumes = homes.Marked(n)
-		receipt.Accepted = acceptedOf(s, n)
+		receipt.Acknowledged = acknowledgementsOf(s, n)
 	}
 	return receipt
 }
 
-func acceptedOf(s *store.Snapshot, n *object.Node) []object.Acceptance {
+func acknowledgementsOf(s *store.Snapshot, n *object.Node) []object.Acknowledgement {
 	c := s.Cluster()
 	if c == nil {
 		return nil
 	}
-	return slices.DeleteFunc(slices.Clone(c.Accepted), func(a object.Acceptance) bool { return a.Node == "" || a.Node != n.Description.Hostname })
+	return slices.DeleteFunc(slices.Clone(c.Acknowledged), func(a object.Acknowledgement) bool { return a.Node == "" || a.Node != n.Description.Hostname })
 }
 
 // List returns the nodes of s that have something to show.

@@ -42,8 +42,8 @@ type Reporter struct {
 
 	mu   sync.Mutex
 	lost time.Time // guarded by mu: when the node was first seen without a session; zero with one
-	// accepted is guarded by mu, and is of the last receipt.
-	accepted []object.Acceptance
+	// acknowledged is guarded by mu, and is of the last receipt.
+	acknowledged []object.Acknowledgement
 
 	// Owned by Run.
 	sent    []problems.Problem
@@ -90,7 +90,7 @@ func (r *Reporter) look(ctx context.Context) {
 	}
 	if !s.Member {
 		r.due = time.Time{}
-		r.setAccepted(nil)
+		r.setAcknowledged(nil)
 		return
 	}
 	found := problems.Shorten(r.Find(ctx)) // also without a session: the look gives them their start
@@ -112,20 +112,20 @@ func (r *Reporter) look(ctx context.Context) {
 	}
 	r.sent, r.session, r.due = found, s.Count, time.Now().Add(receipt.Next)
 	r.volumes = slices.DeleteFunc(receipt.Volumes, func(name string) bool { return slices.Contains(gone, name) })
-	r.setAccepted(receipt.Accepted)
+	r.setAcknowledged(receipt.Acknowledged)
 }
 
-func (r *Reporter) setAccepted(all []object.Acceptance) {
+func (r *Reporter) setAcknowledged(all []object.Acknowledgement) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.accepted = all
+	r.acknowledged = all
 }
 
-// Accepted returns the acceptances of this node's problems, so that a worker shows what the managers show.
-func (r *Reporter) Accepted() []object.Acceptance {
+// Acknowledged returns the acknowledgements of this node's problems, so that a worker shows what the managers show.
+func (r *Reporter) Acknowledged() []object.Acknowledgement {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.accepted
+	return r.acknowledged
 }
 
 // Isolated returns how long the node has reached no leader, once that is a problem; else 0.

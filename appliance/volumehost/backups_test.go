@@ -64,12 +64,12 @@ func TestBackup_KeepsItsInstantAndDelaysNoCopy(t *testing.T) {
 	c, a, b := pair(t)
 	ctx, req := t.Context(), backupRequest(t)
 	big, path := bytes.Repeat([]byte("0123456789"), 1<<20), filepath.Join(a.Path("pg"), "big")
-	_, err := c.Copy(ctx, round(1, "a", "b", volumerpc.Instant), nil) // The backup shares the mirror of the copies.
+	_, err := c.Copy(ctx, syncRequest(1, "a", "b", volumerpc.Instant), nil) // The backup shares the mirror of the copies.
 	must(t, err, os.WriteFile(path, big, 0o600))
 	withoutWire(t, &req)
 	copyMeanwhile := sync.OnceValue(func() error {
 		changed := errors.Join(os.WriteFile(path, make([]byte, 7<<20), 0o600), os.Remove(filepath.Join(a.Path("pg"), "f")))
-		_, err := c.Copy(ctx, round(1, "a", "b", volumerpc.Instant), nil)
+		_, err := c.Copy(ctx, syncRequest(1, "a", "b", volumerpc.Instant), nil)
 		return errors.Join(changed, err)
 	})
 	req.Progress = func(_, _ int64) { _ = copyMeanwhile() } // after the first chunk of the first file
@@ -127,7 +127,7 @@ func TestDump_ThatHangsIsKilledAndHoldsUpNoCopy(t *testing.T) {
 		ended <- err
 	}()
 	<-a.hung
-	_, err := c.Copy(ctx, round(1, "a", "b", volumerpc.Instant), nil)
+	_, err := c.Copy(ctx, syncRequest(1, "a", "b", volumerpc.Instant), nil)
 	cancel()
 	if must(t, err); !errors.Is(<-ended, context.Canceled) {
 		t.Error("the dump had ended before the copy")
@@ -141,8 +141,8 @@ func TestVerify_FindsDamageThatTheNextBackupMends(t *testing.T) {
 	a.put(t, string(treetest.Bytes(1, 64<<10)))
 	made, err := c.Backup(ctx, "a", req)
 	must(t, err)
-	trial := volumerpc.Trial{Ref: req.Ref, Repository: req.Repository, Snapshot: made.ID, Scratch: true}
-	if proof, failed := c.Verify(ctx, "a", trial); failed != nil || !proof.Restored || proof.Backup.Proved == 0 {
+	restoreTest := volumerpc.RestoreTest{Ref: req.Ref, Repository: req.Repository, Snapshot: made.ID, Scratch: true}
+	if proof, failed := c.Verify(ctx, "a", restoreTest); failed != nil || !proof.Restored || proof.Backup.Proved == 0 {
 		t.Fatalf("got %+v, %v", proof, failed)
 	}
 	target, err := backupspec.ParseTarget(req.Target)
@@ -155,7 +155,7 @@ func TestVerify_FindsDamageThatTheNextBackupMends(t *testing.T) {
 		return info.Size()
 	}
 	must(t, os.Truncate(slices.MaxFunc(packs, func(a, b string) int { return int(size(a) - size(b)) }), 20))
-	if proof, failed := c.Verify(ctx, "a", trial); !errdefs.IsDataLoss(failed) || proof.Backup.Flaw != object.FlawDamaged {
+	if proof, failed := c.Verify(ctx, "a", restoreTest); !errdefs.IsDataLoss(failed) || proof.Backup.Flaw != object.FlawDamaged {
 		t.Fatalf("got %+v, %v", proof, failed)
 	}
 	if _, err = c.Unpack(ctx, "a", req.Ref, req.Repository, made.ID, nil); err == nil || len(a.Diverged()) > 0 {
@@ -163,7 +163,7 @@ func TestVerify_FindsDamageThatTheNextBackupMends(t *testing.T) {
 	}
 	_, err = c.Backup(ctx, "a", req)
 	must(t, err)
-	_, err = c.Verify(ctx, "a", trial)
+	_, err = c.Verify(ctx, "a", restoreTest)
 	left, unlisted := a.List(ctx, false)
 	if must(t, err, unlisted); len(left) != 1 {
 		t.Errorf("scratch space is left: %+v", left)
@@ -191,7 +191,7 @@ func TestBackup_WithoutTheServicesDataIsNeverProved(t *testing.T) {
 		req.BackedUp, req.Accept = step.backedUp, step.accept
 		made, err := c.Backup(ctx, "a", req)
 		must(t, err)
-		proof, err := c.Verify(ctx, "a", volumerpc.Trial{Ref: req.Ref, Repository: req.Repository, Snapshot: made.ID})
+		proof, err := c.Verify(ctx, "a", volumerpc.RestoreTest{Ref: req.Ref, Repository: req.Repository, Snapshot: made.ID})
 		must(t, err)
 		if proved := proof.Backup.Proved != 0; made.Flaw != step.want || proved != (step.want == "") {
 			t.Errorf("%s: made %+v, proved %+v", step.name, made, proof.Backup)

@@ -57,7 +57,7 @@ func TestRule_ATasksVolumesAreBackedUpAsOfOneInstant(t *testing.T) {
 	needs.Slow(t)
 	c, a, b := pair(t)
 	req, log := withLog(t, c)
-	_, err := c.Copy(t.Context(), round(1, "a", "b", volumerpc.Instant), nil) // pg has a mirror of all files, and wal has none
+	_, err := c.Copy(t.Context(), syncRequest(1, "a", "b", volumerpc.Instant), nil) // pg has a mirror of all files, and wal has none
 	must(t, err, c.Drop(t.Context(), "b", at(1), volumerpc.Copy))
 	commits := 0
 	a.freeze = func(context.Context) error {

@@ -16,13 +16,13 @@ var errCopyNeedsRoom = errkind.Errorf(errdefs.ErrResourceExhausted, "a standby c
 // stateBuild is an earlier state that is being built as a tree.
 type stateBuild struct {
 	state earlier
-	// yields is set if no task waits for the build, so that a round may take its room.
+	// yields is set if no task waits for the build, so that a sync may take its room.
 	yields bool
 	cancel context.CancelCauseFunc
 	done   chan struct{}
 }
 
-// stateBuilds has the builds that are running. They hold up no round, so whatever deletes states looks here first.
+// stateBuilds has the builds that are running. They hold up no sync, so whatever deletes states looks here first.
 type stateBuilds struct{ running sync.Map }
 
 func (bs *stateBuilds) run(ctx context.Context, e earlier, yields bool, build func(context.Context) error) error {

@@ -21,10 +21,10 @@ type companion struct {
 	snapshot   restic.Snapshot
 }
 
-// findCompanions sets the trial's companions. A volume stays empty in the container if it has no such backup, or if that
-// does not fit on the disk: many programs can be verified without their uploads.
-func (t *trial) findCompanions(ctx context.Context) error {
-	if t.Trial.Verify == "" || t.snapshot.Dump {
+// findCompanions sets the restore test's companions. A volume stays empty in the container if it has no such backup, or
+// if that does not fit on the disk: many programs can be verified without their uploads.
+func (t *restoreTest) findCompanions(ctx context.Context) error {
+	if t.RestoreTest.Verify == "" || t.snapshot.Dump {
 		return nil
 	}
 	need := t.room()
@@ -49,7 +49,7 @@ func (t *trial) findCompanions(ctx context.Context) error {
 
 // withCompanions restores the first of rest into scratch space and calls itself for the others, so that all scratch
 // volumes exist when it calls attempt. restored collects their names.
-func (t *trial) withCompanions(ctx context.Context, rest []companion, restored map[string]string, hasRoom func(context.Context) error, attempt func(context.Context, tasks.Scratch) error) error {
+func (t *restoreTest) withCompanions(ctx context.Context, rest []companion, restored map[string]string, hasRoom func(context.Context) error, attempt func(context.Context, tasks.Scratch) error) error {
 	if len(rest) == 0 {
 		return t.scratches.withScratch(ctx, t.Name, hasRoom, func(ctx context.Context, scratch tasks.Scratch) error {
 			scratch.Others = restored

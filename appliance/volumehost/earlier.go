@@ -20,7 +20,7 @@ import (
 )
 
 // A standby copy repeats every change of the volume, including accidental deletions, so it keeps earlier states to
-// which a user can return. Each round of copying adds one. A state is identified by its instant, the time of its
+// which a user can return. Each sync adds one. A state is identified by its instant, the time of its
 // snapshot in Unix nanoseconds (Taken). treesync stores the states as differences from the copy, retention.go chooses
 // which are kept, and loss.go pins the state before a loss, so that nothing here deletes it.
 //
@@ -63,7 +63,7 @@ type history struct {
 
 	bases  baseBuilds
 	builds stateBuilds
-	// prepared has when each piece was prepared for a promotion that has not arrived yet, by its key.
+	// prepared has when each data directory was prepared for a promotion that has not arrived yet, by its key.
 	prepared sync.Map
 	// joinTried has when the join of each past began, by its directory.
 	joinTried sync.Map
@@ -92,12 +92,12 @@ func (h *history) allStates() (all []earlier) {
 }
 
 // appendEarlierStates appends the earlier states to a list of the node's data, unless they are in it already.
-func (h *history) appendEarlierStates(listed []rules.Piece) []rules.Piece {
+func (h *history) appendEarlierStates(listed []rules.DataDir) []rules.DataDir {
 	for _, e := range h.allStates() {
-		if slices.ContainsFunc(listed, func(p rules.Piece) bool { return p.Key == e.key() }) {
+		if slices.ContainsFunc(listed, func(d rules.DataDir) bool { return d.Key == e.key() }) {
 			continue
 		}
-		listed = append(listed, rules.Piece{
+		listed = append(listed, rules.DataDir{
 			Key: e.key(), Role: rules.Earlier, ID: e.of.ID, Name: e.of.Name, Epoch: e.Epoch, Lineage: e.Lineage, Whole: true, Taken: e.Taken,
 			Empty: e.Contents.Files == 0, Size: e.Contents.Size, Files: e.Contents.Files, Written: e.Contents.Written,
 			BeforeLoss: e.Taken == knownLoss(e.of).Pinned,
@@ -137,8 +137,8 @@ func (h *history) thin(ctx context.Context, held volumes.Held) error {
 // the same instants, and a database that spreads over them can only go back to one that all still have.
 func (h *history) keptByOtherVolumes(held volumes.Held) map[int64]bool {
 	wanted := map[int64]bool{}
-	for _, p := range h.volumes.BeforeLoss() {
-		wanted[p.Taken] = wanted[p.Taken] || p.ID != held.ID
+	for _, d := range h.volumes.BeforeLoss() {
+		wanted[d.Taken] = wanted[d.Taken] || d.ID != held.ID
 	}
 	own := map[int64]bool{held.Taken: true}
 	for _, e := range statesOf(held) {
@@ -148,7 +148,7 @@ func (h *history) keptByOtherVolumes(held volumes.Held) map[int64]bool {
 		if inGroup := other.Role == volumes.Copy && other.ID != held.ID && own[other.Taken]; !inGroup {
 			continue
 		}
-		wanted[other.Taken] = true // that copy stays at this instant for as long as its rounds fail
+		wanted[other.Taken] = true // that copy stays at this instant for as long as its syncs fail
 		states := statesOf(other)
 		spare := surplus(moments(states), other.Taken)
 		pinned := knownLoss(other).Pinned
@@ -217,8 +217,8 @@ func (h *history) spareStates() (all []room.Spare) {
 	return all
 }
 
-// freeForRound frees some room for a round, and reports whether it could. What can be made again goes first.
-func (h *history) freeForRound(ctx context.Context, free int64) bool {
+// freeForSync frees some room for a sync, and reports whether it could. What can be made again goes first.
+func (h *history) freeForSync(ctx context.Context, free int64) bool {
 	return h.disk.roomUpTo(ctx, room.Base).GiveWay(free) || h.builds.giveWay(ctx) || h.disk.roomUpTo(ctx, room.LastState).GiveWay(free)
 }
 
@@ -262,13 +262,13 @@ func (h *history) setStateAside(ctx context.Context, e earlier, beforeLoss bool)
 }
 
 // asideWith returns the directory on this node that has the given key, if there is one.
-func (h *history) asideWith(key string) (volumes.Piece, bool) {
-	for _, p := range h.volumes.Pieces() {
-		if p.Key == key {
-			return p, true
+func (h *history) asideWith(key string) (volumes.DataDir, bool) {
+	for _, d := range h.volumes.DataDirs() {
+		if d.Key == key {
+			return d, true
 		}
 	}
-	return volumes.Piece{}, false
+	return volumes.DataDir{}, false
 }
 
 func exists(path string) bool {

@@ -21,11 +21,11 @@ import (
 	rules "skep/store/volumes"
 )
 
-func piecesOnB(t *testing.T, c *volumerpc.Client, role rules.Role) []rules.Piece {
+func dataDirsOnB(t *testing.T, c *volumerpc.Client, role rules.Role) []rules.DataDir {
 	t.Helper()
-	pieces, err := c.Pieces(t.Context(), "b", volumerpc.Measure{All: true})
+	dirs, err := c.DataDirs(t.Context(), "b", volumerpc.Measure{All: true})
 	must(t, err)
-	return slices.DeleteFunc(pieces, func(p rules.Piece) bool { return p.Role != role })
+	return slices.DeleteFunc(dirs, func(d rules.DataDir) bool { return d.Role != role })
 }
 
 func (m *machine) create(t *testing.T, pattern string, count int) {
@@ -51,48 +51,48 @@ func TestEarlierState_IsPromotedAndAnotherCanBeTriedAfterwards(t *testing.T) {
 		a.put(t, text)
 		must(t, copyTo(t, c, volumerpc.Instant))
 	}
-	states := piecesOnB(t, c, rules.Earlier)
+	states := dataDirsOnB(t, c, rules.Earlier)
 	if len(states) != 2 || states[0].ID != "id1" || states[0].Epoch != 1 || states[0].Taken >= states[1].Taken {
 		t.Fatalf("the standby has the states %+v", states)
 	}
-	standby := piecesOnB(t, c, rules.Copy)[0]
+	standby := dataDirsOnB(t, c, rules.Copy)[0]
 	for i, next := range []struct{ key, want string }{{states[1].Key, "second"}, {states[0].Key, "first"}, {standby.Key, "third"}} {
 		must(t, c.Activate(t.Context(), "b", at(uint64(2+i)), volumerpc.Source{Origin: object.OriginKept, Key: next.key}))
 		b.has(t, "pg", "f", next.want)
 	}
 }
 
-func TestEarlierStates_ThatAUserHasSeenOutlastTheNextRounds(t *testing.T) {
+func TestEarlierStates_ThatAUserHasSeenOutlastTheNextSyncs(t *testing.T) {
 	c, a, b := pair(t)
-	round := func(texts ...string) {
+	syncEach := func(texts ...string) {
 		for _, text := range texts {
 			a.put(t, text)
 			must(t, copyTo(t, c, volumerpc.Instant))
 		}
 	}
-	round("1", "2", "3", "4", "5", "6", "good", "dropped")
-	states := piecesOnB(t, c, rules.Earlier)
+	syncEach("1", "2", "3", "4", "5", "6", "good", "dropped")
+	states := dataDirsOnB(t, c, rules.Earlier)
 	if len(states) > 4 {
 		t.Errorf("%d states of one minute have stayed, although nobody has looked", len(states))
 	}
-	round("7", "8", "9")
+	syncEach("7", "8", "9")
 	must(t, c.Activate(t.Context(), "b", at(2), volumerpc.Source{Origin: object.OriginKept, Key: states[len(states)-1].Key}))
 	b.has(t, "pg", "f", "good")
 }
 
 // standbyAside returns a node whose standby has three earlier states, and is set aside under a name.
-func standbyAside(t *testing.T) (c *volumerpc.Client, b *machine, aside string, states []rules.Piece) {
+func standbyAside(t *testing.T) (c *volumerpc.Client, b *machine, aside string, states []rules.DataDir) {
 	t.Helper()
 	c, a, b := pair(t)
 	for _, text := range []string{"first", "second", "third", "fourth"} {
 		a.put(t, text)
 		must(t, copyTo(t, c, volumerpc.Instant))
-		piecesOnB(t, c, rules.Earlier) // which keeps them all
+		dataDirsOnB(t, c, rules.Earlier) // which keeps them all
 	}
-	states, standby := piecesOnB(t, c, rules.Earlier), piecesOnB(t, c, rules.Copy)[0]
+	states, standby := dataDirsOnB(t, c, rules.Earlier), dataDirsOnB(t, c, rules.Copy)[0]
 	must(t, c.Activate(t.Context(), "b", at(2), volumerpc.Source{Origin: object.OriginKept, Key: states[2].Key}))
-	asides := piecesOnB(t, c, rules.Aside)
-	aside = asides[slices.IndexFunc(asides, func(p rules.Piece) bool { return p.Key == standby.Key })].Volume
+	asides := dataDirsOnB(t, c, rules.Aside)
+	aside = asides[slices.IndexFunc(asides, func(d rules.DataDir) bool { return d.Key == standby.Key })].Volume
 	return c, b, aside, states
 }
 
@@ -132,7 +132,7 @@ func TestEarlierStates_OfAStandbyThatIsSetAsideEndOnlyByAWrite(t *testing.T) {
 		must(t, b.Enter(t.Context(), v))
 		return v
 	}
-	offered := func() int { return len(piecesOnB(t, c, rules.Earlier)) }
+	offered := func() int { return len(dataDirsOnB(t, c, rules.Earlier)) }
 
 	first, second := enter(), enter()
 	b.has(t, aside, "f", "fourth")
@@ -207,7 +207,7 @@ func TestEmptying_IsNoLossForTemporaryFilesOrIfItIsAllowed(t *testing.T) {
 			a.create(t, pattern, 10)
 			must(t, copyTo(t, c, volumerpc.Instant))
 			a.remove(t, "*")
-			last := round(1, "a", "b", volumerpc.Instant)
+			last := syncRequest(1, "a", "b", volumerpc.Instant)
 			last.MayShrink = mayShrink
 			_, err := c.Copy(t.Context(), last, nil)
 			must(t, err)
@@ -229,7 +229,7 @@ func TestLargeLoss_IsNotReportedAndItsStatesOutlastAFailover(t *testing.T) {
 	must(t, c.Activate(ctx, "b", at(2), volumerpc.Source{Origin: object.OriginCopy}))
 	b.put(t, "AFTER")
 	b.restart(t, b.Dir())
-	states := piecesOnB(t, c, rules.Earlier)
+	states := dataDirsOnB(t, c, rules.Earlier)
 	if len(states) != 2 || len(b.host.Losses())+len(b.Diverged()) > 0 {
 		t.Fatalf("the node has the states %+v, and has set aside %v", states, b.Diverged())
 	}
@@ -251,7 +251,7 @@ func TestLargeLoss_IsNotReportedAndItsStatesOutlastAFailover(t *testing.T) {
 
 func TestPrepare_LeavesNothingThatADiscardCouldSpoil(t *testing.T) {
 	c, b, aside, states := standbyAside(t)
-	ctx, source := t.Context(), piecesOnB(t, c, rules.Aside)[0].Key
+	ctx, source := t.Context(), dataDirsOnB(t, c, rules.Aside)[0].Key
 	clone := volumerpc.Ref{ID: "id2", Name: "before", Epoch: 1}
 	writer := &volumes.Visit{Container: "plain", Runs: true, Writes: map[string]bool{aside: true}}
 	must(t, b.Enter(ctx, writer))
@@ -275,7 +275,7 @@ func TestPrepare_LeavesNothingThatADiscardCouldSpoil(t *testing.T) {
 	b.has(t, "before", "f", "fourth")
 }
 
-func TestRound_ThatHangsEndsAndTheNextSucceeds(t *testing.T) {
+func TestSync_ThatHangsEndsAndTheNextSucceeds(t *testing.T) {
 	c, a, _ := pair(t)
 	var hangs atomic.Bool
 	hangs.Store(true)
@@ -285,10 +285,10 @@ func TestRound_ThatHangsEndsAndTheNextSucceeds(t *testing.T) {
 		}
 		return ctx.Err()
 	}
-	r := round(1, "a", "b", volumerpc.Instant)
+	r := syncRequest(1, "a", "b", volumerpc.Instant)
 	r.MaxIdle = time.Second
 	if _, err := c.Copy(t.Context(), r, nil); err == nil || !strings.Contains(err.Error(), "no progress") {
-		t.Fatalf("the round ends with %v", err)
+		t.Fatalf("the sync ends with %v", err)
 	}
 	hangs.Store(false)
 	must(t, copyTo(t, c, volumerpc.Instant))
@@ -299,7 +299,7 @@ func TestMove_ItsTargetIsPreparingUntilTheEarlierStatesCanStay(t *testing.T) {
 	c, a, b := pair(t)
 	ctx := t.Context()
 	preparing := func(mode volumerpc.Mode, move string) bool {
-		r := round(1, "a", "b", mode)
+		r := syncRequest(1, "a", "b", mode)
 		r.Move = move
 		sent, err := c.Copy(ctx, r, nil)
 		must(t, err)
@@ -309,7 +309,7 @@ func TestMove_ItsTargetIsPreparingUntilTheEarlierStatesCanStay(t *testing.T) {
 	resume := b.host.StallBase("id1")
 	a.put(t, "second")
 	if preparing(volumerpc.Instant, "") || !preparing(volumerpc.Instant, "m") {
-		t.Fatal("only the round of a move should ask for time")
+		t.Fatal("only the sync of a move should ask for time")
 	}
 	resume()
 	if preparing(volumerpc.Instant, "m") {
@@ -318,7 +318,7 @@ func TestMove_ItsTargetIsPreparingUntilTheEarlierStatesCanStay(t *testing.T) {
 	must(t, c.Close(ctx, "a", at(1)))
 	preparing(volumerpc.Final, "m")
 	must(t, c.Activate(ctx, "b", at(2), volumerpc.Source{Origin: object.OriginCopy}))
-	if states := piecesOnB(t, c, rules.Earlier); len(states) == 0 {
+	if states := dataDirsOnB(t, c, rules.Earlier); len(states) == 0 {
 		t.Error("the earlier states have ended with the move")
 	}
 }
@@ -330,7 +330,7 @@ func TestMove_WaitsForNoSecondTryAtABase(t *testing.T) {
 	held, _ := b.Slot("id1", volumes.Copy)
 	must(t, treesync.ReplicaDir(held.Data).Base().Delete(), copyTo(t, c, volumerpc.Instant))
 	defer b.host.StallBase("id1")()
-	r := round(1, "a", "b", volumerpc.Instant)
+	r := syncRequest(1, "a", "b", volumerpc.Instant)
 	r.Move = "m"
 	if sent, err := c.Copy(t.Context(), r, nil); err != nil || sent.Preparing {
 		t.Errorf("got %+v, %v", sent, err)
@@ -346,8 +346,8 @@ func TestPast_IsJoinedToTheNextCopyAndItsStatesOutlastEachMove(t *testing.T) {
 	texts := map[int64]string{} // what b has received, by instant
 	for epoch := uint64(1); epoch <= 5; epoch++ {
 		send := func(mode volumerpc.Mode, text string) int64 {
-			piecesOnB(t, c, rules.Earlier) // which keeps them all
-			sent, err := c.Copy(ctx, round(epoch, from, to, mode), nil)
+			dataDirsOnB(t, c, rules.Earlier) // which keeps them all
+			sent, err := c.Copy(ctx, syncRequest(epoch, from, to, mode), nil)
 			must(t, err)
 			if to == "b" {
 				texts[sent.Taken] = text
@@ -356,7 +356,7 @@ func TestPast_IsJoinedToTheNextCopyAndItsStatesOutlastEachMove(t *testing.T) {
 		}
 		var text string
 		for i := range 3 {
-			text = fmt.Sprint("epoch ", epoch, ", round ", i)
+			text = fmt.Sprint("epoch ", epoch, ", sync ", i)
 			nodes[from].put(t, text)
 			send(volumerpc.Instant, text)
 			nodes[to].host.AwaitBase("id1")
@@ -369,7 +369,7 @@ func TestPast_IsJoinedToTheNextCopyAndItsStatesOutlastEachMove(t *testing.T) {
 		must(t, c.Activate(ctx, to, at(epoch+1), volumerpc.Source{Origin: object.OriginCopy, Continues: true}), c.Demote(ctx, from, at(epoch), taken))
 		from, to = to, from
 	}
-	for i, state := range piecesOnB(t, c, rules.Earlier) {
+	for i, state := range dataDirsOnB(t, c, rules.Earlier) {
 		want, received := texts[state.Taken]
 		if !received {
 			continue // b was the home then
@@ -387,11 +387,11 @@ func TestPast_IsJoinedToTheNextCopyAndItsStatesOutlastEachMove(t *testing.T) {
 
 func TestDrop_KeepsAPinnedStateDespiteAReadError(t *testing.T) {
 	c, a, b := pair(t)
-	var states []rules.Piece
+	var states []rules.DataDir
 	for _, text := range []string{"first", "second", "third"} {
 		a.put(t, text)
 		must(t, copyTo(t, c, volumerpc.Instant))
-		states = piecesOnB(t, c, rules.Earlier)
+		states = dataDirsOnB(t, c, rules.Earlier)
 	}
 	held, _ := b.Slot("id1", volumes.Copy)
 	dir := treesync.StateDir(held.Data)

@@ -15,12 +15,12 @@ import (
 )
 
 // A database may keep its log on a second volume, so the copies of a task's volumes, a group, must show one instant.
-// The leader copies the volumes one at a time, each in a round of its own. In the first round this node, their home,
-// freezes the tasks once and brings the mirrors of all volumes up to date (mirrors.go). The other rounds name that
+// The leader copies the volumes one at a time, each in a sync of its own. In the first sync this node, their home,
+// freezes the tasks once and brings the mirrors of all volumes up to date (mirrors.go). The other syncs name that
 // instant, and send the view that was kept for them.
 
-// snapshotGroup takes the snapshots for a round and for those that follow it, and returns the round's own.
-func (sn *sender) snapshotGroup(ctx context.Context, r volumerpc.Round) (own *snapshot, err error) {
+// snapshotGroup takes the snapshots for a sync and for those that follow it, and returns the sync's own.
+func (sn *sender) snapshotGroup(ctx context.Context, r volumerpc.SyncRequest) (own *snapshot, err error) {
 	// Two requests that took the same lanes in different orders could wait for each other.
 	refs := append([]volumerpc.Ref{r.Ref}, r.With...)
 	slices.SortStableFunc(refs, func(a, b volumerpc.Ref) int { return cmp.Compare(a.ID, b.ID) })
@@ -68,7 +68,7 @@ func (sn *sender) snapshotForCopies(ctx context.Context, homes []volumes.Held, m
 }
 
 // snapshotUnlessStill is snapshotAll, but homes whose writers have stopped for a shutdown can do without mirrors. A full
-// disk then does not cost them their last round.
+// disk then does not cost them their last sync.
 func (sn *sender) snapshotUnlessStill(ctx context.Context, homes []volumes.Held, maxPause time.Duration) (taken time.Time, mirrored bool, err error) {
 	ending := sn.leases.Shutdown()
 	still := ending != nil && !slices.ContainsFunc(homes, func(home volumes.Held) bool { return ending.Stopped[home.ID] == 0 })

@@ -20,13 +20,13 @@ func TestGroup_IsCopiedAtOneInstant(t *testing.T) {
 	must(t, c.Activate(ctx, "a", wal, volumerpc.Source{Origin: object.OriginNew}))
 	log := func(text string) error { return os.WriteFile(filepath.Join(a.Path("wal"), "f"), []byte(text), 0o600) }
 	a.freeze = func(context.Context) error { return log("last write before the freeze") }
-	first := round(1, "a", "b", volumerpc.Instant)
+	first := syncRequest(1, "a", "b", volumerpc.Instant)
 	first.With = []volumerpc.Ref{wal}
 	sent, err := c.Copy(ctx, first, nil)
 	must(t, err, log("later"))
 	a.freeze = func(context.Context) error { return nil }
 
-	second := round(1, "a", "b", volumerpc.Instant)
+	second := syncRequest(1, "a", "b", volumerpc.Instant)
 	second.Ref = wal
 	second.At = sent.Taken
 	between := backupRequest(t)
@@ -64,10 +64,10 @@ func loseOneOfAGroup(t *testing.T, logGoesFirst bool) {
 	if logGoesFirst {
 		slices.Reverse(refs)
 	}
-	rounds := func(logs ...string) {
+	syncEach := func(logs ...string) {
 		for _, text := range logs {
 			must(t, os.WriteFile(filepath.Join(a.Path("wal"), "f"), []byte(text), 0o600))
-			first, second := round(1, "a", "b", volumerpc.Instant), round(1, "a", "b", volumerpc.Instant)
+			first, second := syncRequest(1, "a", "b", volumerpc.Instant), syncRequest(1, "a", "b", volumerpc.Instant)
 			first.Ref, first.With = refs[0], refs[1:]
 			sent, err := c.Copy(t.Context(), first, nil)
 			must(t, err)
@@ -77,15 +77,15 @@ func loseOneOfAGroup(t *testing.T, logGoesFirst bool) {
 		}
 	}
 	a.create(t, "table%d", 20)
-	rounds("1111", "2222", "good")
+	syncEach("1111", "2222", "good")
 	a.remove(t, "table1?") // the beginning of the deletion is no loss yet
-	rounds("3333", "4444", "5555")
+	syncEach("3333", "4444", "5555")
 	a.remove(t, "*")
-	rounds("6666", "7777", "8888")
+	syncEach("6666", "7777", "8888")
 
 	before := b.BeforeLoss()
-	states := piecesOnB(t, c, rules.Earlier)
-	i := slices.IndexFunc(states, func(p rules.Piece) bool { return p.Name == "wal" && len(before) == 1 && p.Taken == before[0].Taken })
+	states := dataDirsOnB(t, c, rules.Earlier)
+	i := slices.IndexFunc(states, func(d rules.DataDir) bool { return d.Name == "wal" && len(before) == 1 && d.Taken == before[0].Taken })
 	if i < 0 {
 		t.Fatalf("the log has no state of %+v: %+v", before, states)
 	}
@@ -113,8 +113,8 @@ func TestList_AHomeIsVacantUntilItsFirstFile(t *testing.T) {
 	}
 }
 
-// The leader would otherwise end the first round of a volume that has grown since it was measured.
-func TestSnapshot_CountsAsProgressOfItsRound(t *testing.T) {
+// The leader would otherwise end the first sync of a volume that has grown since it was measured.
+func TestSnapshot_CountsAsProgressOfItsSync(t *testing.T) {
 	c, a, _ := pair(t)
 	heard, hear := context.WithCancel(t.Context())
 	defer hear()
@@ -125,7 +125,7 @@ func TestSnapshot_CountsAsProgressOfItsRound(t *testing.T) {
 		}
 		return ctx.Err()
 	}
-	_, err := c.Copy(t.Context(), round(1, "a", "b", volumerpc.Instant), func(_, _ int64) { hear() })
+	_, err := c.Copy(t.Context(), syncRequest(1, "a", "b", volumerpc.Instant), func(_, _ int64) { hear() })
 	must(t, err)
 }
 
@@ -134,7 +134,7 @@ func TestGroup_LeavesCopiesOfOneInstantWhenItMoves(t *testing.T) {
 	ctx, wal := t.Context(), volumerpc.Ref{ID: "id0", Name: "wal", Epoch: 1}
 	must(t, c.Activate(ctx, "a", wal, volumerpc.Source{Origin: object.OriginNew}))
 	finish := func(ref volumerpc.Ref, move string) int64 {
-		last := round(1, "a", "b", volumerpc.Final)
+		last := syncRequest(1, "a", "b", volumerpc.Final)
 		last.Ref, last.Move = ref, move
 		must(t, c.Close(ctx, "a", ref))
 		sent, err := c.Copy(ctx, last, nil)

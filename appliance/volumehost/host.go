@@ -119,7 +119,7 @@ func (h *Host) Activate(ctx context.Context, r volumerpc.Ref, from volumerpc.Sou
 	}
 	return h.alone(ctx, ref.ID, []lane{backingUp, mirroring, sending, receiving, unpacking}, func() error {
 		h.lanes.cancel(ref.ID, joining, errSuperseded)
-		// A copy that becomes the home must first finish its interrupted round. With any other origin the
+		// A copy that becomes the home must first finish its interrupted sync. With any other origin the
 		// copy only makes way, and its failure must not prevent the activation.
 		// The state from before the volume became empty must stand on its own by then.
 		err := h.settle(ref.ID)
@@ -159,7 +159,7 @@ func (h *Host) Close(_ context.Context, ref volumerpc.Ref) error {
 	}
 	err := h.volumes.Close(volumes.Ref(ref))
 	if err == nil {
-		// The last round of the move comes next. The tasks wait for it, so it gets the disk.
+		// The last sync of the move comes next. The tasks wait for it, so it gets the disk.
 		h.lanes.cancel(ref.ID, backingUp, errSuperseded)
 		h.lanes.cancel(ref.ID, mirroring, errSuperseded)
 		if mirror := h.opened(ref.ID); mirror != nil {
@@ -173,7 +173,7 @@ func (h *Host) Close(_ context.Context, ref volumerpc.Ref) error {
 func (h *Host) Demote(ctx context.Context, r volumerpc.Ref, taken int64) error {
 	ref := volumes.Ref(r)
 	return h.changeRole(ctx, ref, volumes.Closed, func() error {
-		// treesync needs its own note that the directory is a whole copy, so that a later round can go on
+		// treesync needs its own note that the directory is a whole copy, so that a later sync can go on
 		// from it. If the note is missing after a crash, settle writes it again.
 		if held, err := h.volumes.Find(ref, volumes.Closed); err == nil {
 			if err = treesync.Adopt(held.Data, note{Epoch: ref.Epoch, Taken: taken, Lineage: held.Lineage, Bare: held.LeftEmpty}.encode()); err != nil {
@@ -201,8 +201,8 @@ func (h *Host) SetAside(ctx context.Context, r volumerpc.Ref, role volumerpc.Rol
 func (h *Host) setAside(ctx context.Context, r volumerpc.Ref, role volumerpc.Role, replaced bool) error {
 	ref := volumes.Ref(r)
 	return h.changeRole(ctx, ref, volumes.Role(role), func() error {
-		// A copy loses its journal with its role. An interrupted round is therefore finished or discarded
-		// first, so that a whole copy is not kept with half of a round applied.
+		// A copy loses its journal with its role. An interrupted sync is therefore finished or discarded
+		// first, so that a whole copy is not kept with half of a sync applied.
 		if held, err := h.volumes.Find(ref, volumes.Copy); err == nil && role == volumerpc.Copy {
 			if _, err = treesync.Recover(held.Data); err != nil {
 				return err

@@ -149,32 +149,32 @@ func (m *machine) has(t *testing.T, volume, file, want string) {
 	}
 }
 
-func round(epoch uint64, from, to string, mode volumerpc.Mode) volumerpc.Round {
-	return volumerpc.Round{Ref: at(epoch), From: from, To: to, Mode: mode, MaxPause: time.Minute}
+func syncRequest(epoch uint64, from, to string, mode volumerpc.Mode) volumerpc.SyncRequest {
+	return volumerpc.SyncRequest{Ref: at(epoch), From: from, To: to, Mode: mode, MaxPause: time.Minute}
 }
 
 func TestMove_ThereAndStandbyBack(t *testing.T) {
 	c, a, b := pair(t)
 	ctx, big := t.Context(), bytes.Repeat([]byte("0123456789"), 1<<20)
 	must(t, os.WriteFile(filepath.Join(a.Path("pg"), "big"), big, 0o600))
-	live, err := c.Copy(ctx, round(1, "a", "b", volumerpc.Live), nil)
+	live, err := c.Copy(ctx, syncRequest(1, "a", "b", volumerpc.Live), nil)
 	must(t, err)
-	_, early := c.Copy(ctx, round(1, "a", "b", volumerpc.Final), nil)
+	_, early := c.Copy(ctx, syncRequest(1, "a", "b", volumerpc.Final), nil)
 	if err = c.Activate(ctx, "b", at(2), volumerpc.Source{Origin: object.OriginCopy}); live.Taken != 0 || !errdefs.IsFailedPrecondition(err) || !errdefs.IsFailedPrecondition(early) {
-		t.Fatalf("after a live round: %+v, %v, %v", live, err, early)
+		t.Fatalf("after a live sync: %+v, %v, %v", live, err, early)
 	}
 	a.put(t, "second")
 	must(t, c.Close(ctx, "a", at(1)))
-	sent, err := c.Copy(ctx, round(1, "a", "b", volumerpc.Final), func(int64, int64) {})
+	sent, err := c.Copy(ctx, syncRequest(1, "a", "b", volumerpc.Final), func(int64, int64) {})
 	must(t, err, c.Activate(ctx, "b", at(2), volumerpc.Source{Origin: object.OriginCopy}), c.Demote(ctx, "a", at(1), sent.Taken))
 	b.has(t, "pg", "f", "second")
 	b.has(t, "pg", "big", string(big))
 
 	b.put(t, "third")
-	if _, err = c.Copy(ctx, round(2, "b", "a", volumerpc.Live), nil); !errdefs.IsFailedPrecondition(err) {
-		t.Fatalf("a live round onto a whole copy: %v", err)
+	if _, err = c.Copy(ctx, syncRequest(2, "b", "a", volumerpc.Live), nil); !errdefs.IsFailedPrecondition(err) {
+		t.Fatalf("a live sync onto a whole copy: %v", err)
 	}
-	standby, err := c.Copy(ctx, round(2, "b", "a", volumerpc.Instant), nil)
+	standby, err := c.Copy(ctx, syncRequest(2, "b", "a", volumerpc.Instant), nil)
 	must(t, err)
 	list, err := c.List(ctx, "a")
 	must(t, err)
@@ -192,17 +192,17 @@ func TestMove_ThereAndStandbyBack(t *testing.T) {
 	}
 }
 
-func TestStandby_StaysWholeIfARoundFails(t *testing.T) {
+func TestStandby_StaysWholeIfASyncFails(t *testing.T) {
 	c, a, b := pair(t)
 	ctx := t.Context()
-	_, err := c.Copy(ctx, round(1, "a", "b", volumerpc.Instant), nil)
+	_, err := c.Copy(ctx, syncRequest(1, "a", "b", volumerpc.Instant), nil)
 	must(t, err)
 	a.put(t, "second")
 	a.thawed = errors.New("a container was stopped")
-	if _, err = c.Copy(ctx, round(1, "a", "b", volumerpc.Instant), nil); err == nil || !strings.Contains(err.Error(), "was stopped") {
+	if _, err = c.Copy(ctx, syncRequest(1, "a", "b", volumerpc.Instant), nil); err == nil || !strings.Contains(err.Error(), "was stopped") {
 		t.Fatalf("got %v", err)
 	}
-	_, err = c.Copy(ctx, round(1, "a", "b", volumerpc.Dry), nil) // it waits for the receiver of the failed round
+	_, err = c.Copy(ctx, syncRequest(1, "a", "b", volumerpc.Dry), nil) // it waits for the receiver of the failed sync
 	must(t, err)
 	held, _ := b.Slot("id1", volumes.Copy)
 	must(t, os.RemoveAll(held.Work), c.Activate(ctx, "b", at(2), volumerpc.Source{Origin: object.OriginCopy})) // as after an interrupted activation
@@ -218,7 +218,7 @@ func TestClose_CancelsASnapshot(t *testing.T) {
 		return ctx.Err()
 	}
 	go func() {
-		_, err := c.Copy(ctx, round(1, "a", "b", volumerpc.Instant), nil)
+		_, err := c.Copy(ctx, syncRequest(1, "a", "b", volumerpc.Instant), nil)
 		ended <- err
 	}()
 	<-frozen

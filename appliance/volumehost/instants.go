@@ -11,14 +11,14 @@ import (
 	"skep/exec/volumes"
 )
 
-// nextRound is how long after a round the other snapshots of its instant wait for theirs.
-const nextRound = time.Minute
+// nextSync is how long after a sync the other snapshots of its instant wait for theirs.
+const nextSync = time.Minute
 
-// snapshot is what a round sends of a home.
+// snapshot is what a sync sends of a home.
 type snapshot struct {
 	home volumes.Held
 	note note
-	// view is nil if nothing writes to the home any more, and the round reads that.
+	// view is nil if nothing writes to the home any more, and the sync reads that.
 	view *treesync.View
 }
 
@@ -32,19 +32,19 @@ func (s *snapshot) use(ctx context.Context, send func(context.Context) error) er
 
 func (s *snapshot) intact() bool { return s.view == nil || s.view.Err() == nil }
 
-// instants keeps the snapshots of groups until their rounds come, whatever snapshots are taken meanwhile.
+// instants keeps the snapshots of groups until their syncs come, whatever snapshots are taken meanwhile.
 type instants struct {
 	mu sync.Mutex
 	at map[int64]*instant
-	// moves has the instant of the last rounds of each recent move, by its ID.
+	// moves has the instant of the last syncs of each recent move, by its ID.
 	moves map[string]time.Time
 }
 
 type instant struct {
 	// waiting has the snapshots by the volume's ID.
 	waiting map[string]*snapshot
-	// rounds counts those that have begun, so that a timer can tell whether another has come.
-	rounds int
+	// syncs counts those that have begun, so that a timer can tell whether another has come.
+	syncs int
 }
 
 func closeAll(snapshots map[string]*snapshot) {
@@ -55,14 +55,14 @@ func closeAll(snapshots map[string]*snapshot) {
 	}
 }
 
-// keep is called by the first round of a group, which calls sent at its end.
+// keep is called by the first sync of a group, which calls sent at its end.
 func (is *instants) keep(at int64, others map[string]*snapshot) {
 	is.mu.Lock()
 	defer is.mu.Unlock()
 	is.at[at] = &instant{waiting: others}
 }
 
-// claim returns the snapshot for a later round, which calls sent at its end. It is nil if there is none, as after the
+// claim returns the snapshot for a later sync, which calls sent at its end. It is nil if there is none, as after the
 // mirror was deleted for space.
 func (is *instants) claim(at int64, ref volumerpc.Ref) *snapshot {
 	is.mu.Lock()
@@ -76,11 +76,11 @@ func (is *instants) claim(at int64, ref volumerpc.Ref) *snapshot {
 		return nil
 	}
 	delete(i.waiting, ref.ID)
-	i.rounds++
+	i.syncs++
 	return s
 }
 
-// sent closes the other snapshots of an instant, unless a round for one of them comes soon.
+// sent closes the other snapshots of an instant, unless a sync for one of them comes soon.
 func (is *instants) sent(at int64) {
 	is.mu.Lock()
 	defer is.mu.Unlock()
@@ -89,23 +89,23 @@ func (is *instants) sent(at int64) {
 		delete(is.at, at)
 		return
 	}
-	rounds := i.rounds
-	time.AfterFunc(nextRound, func() { closeAll(is.unclaimed(at, rounds)) })
+	syncs := i.syncs
+	time.AfterFunc(nextSync, func() { closeAll(is.unclaimed(at, syncs)) })
 }
 
-// unclaimed returns the snapshots that still wait, if no further round has begun.
-func (is *instants) unclaimed(at int64, rounds int) map[string]*snapshot {
+// unclaimed returns the snapshots that still wait, if no further sync has begun.
+func (is *instants) unclaimed(at int64, syncs int) map[string]*snapshot {
 	is.mu.Lock()
 	defer is.mu.Unlock()
 	i := is.at[at]
-	if i == nil || i.rounds != rounds {
+	if i == nil || i.syncs != syncs {
 		return nil
 	}
 	delete(is.at, at)
 	return i.waiting
 }
 
-// ofMove returns the instant that the last round of a move shows. Closed homes do not change, so all of one move fit
+// ofMove returns the instant that the last sync of a move shows. Closed homes do not change, so all of one move fit
 // together. An earlier version's leader names no move.
 func (is *instants) ofMove(id string, home volumes.Held) int64 {
 	is.mu.Lock()

@@ -98,7 +98,7 @@ func (h *Host) tend(ctx context.Context, dirs []volumes.Held) {
 	}
 }
 
-// tendSpares deletes the earlier states that no round ages, and notes the room that the others would give up.
+// tendSpares deletes the earlier states that no sync ages, and notes the room that the others would give up.
 func (h *Host) tendSpares(ctx context.Context) {
 	h.forgetMisses(ctx, func(m volumes.Miss) bool { return time.Since(m.Found) > missLife })
 	if err := h.agePasts(ctx, time.Now()); err != nil {

@@ -19,13 +19,13 @@ import (
 type lane int
 
 const (
-	// backingUp is for backups of files. Like standby rounds, they read a view of the mirror.
+	// backingUp is for backups of files. Like standby syncs, they read a view of the mirror.
 	backingUp lane = iota
 	// mirroring is for snapshots, and whatever else changes the mirror.
 	mirroring
-	// sending is for rounds that read the home itself.
+	// sending is for syncs that read the home itself.
 	sending
-	// receiving is for rounds that write this node's copy.
+	// receiving is for syncs that write this node's copy.
 	receiving
 	// unpacking is for restores, which write the unpacked backup.
 	unpacking
@@ -140,7 +140,7 @@ func (ls *lanes) onHome(ctx context.Context, ref volumerpc.Ref, role volumes.Rol
 	if _, err := ls.volumes.Find(volumes.Ref(ref), role); err != nil {
 		return err
 	}
-	// The rounds that read the home itself are those of a move, where a new round replaces the one before.
+	// The syncs that read the home itself are those of a move, where a new sync replaces the one before.
 	// Snapshots wait for each other, and so do backups.
 	preempt := l == sending
 	return ls.run(ctx, ref.ID, l, preempt, func(ctx context.Context) error {

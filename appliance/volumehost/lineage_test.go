@@ -36,7 +36,7 @@ func (m *machine) restartUnconfirmed(t *testing.T, dir string) {
 
 func copyTo(t *testing.T, c *volumerpc.Client, mode volumerpc.Mode) error {
 	t.Helper()
-	_, err := c.Copy(t.Context(), round(1, "a", "b", mode), nil)
+	_, err := c.Copy(t.Context(), syncRequest(1, "a", "b", mode), nil)
 	return err
 }
 
@@ -57,11 +57,11 @@ func TestReceive_RefusesAnOlderDisk(t *testing.T) {
 	a.restart(t, image)
 	for range 3 {
 		if err := copyTo(t, c, volumerpc.Instant); err == nil || !strings.Contains(err.Error(), "has writes that are missing on the home node") {
-			t.Fatalf("a standby round: %v", err)
+			t.Fatalf("a standby sync: %v", err)
 		}
 	}
 	if must(t, c.Close(t.Context(), "a", at(1))); copyTo(t, c, volumerpc.Final) == nil {
-		t.Error("the last round of a move has succeeded")
+		t.Error("the last sync of a move has succeeded")
 	}
 	b.copyHas(t, "friday")
 }
@@ -74,10 +74,10 @@ func TestRestartedHome_GivesNothingAwayUntilItIsConfirmed(t *testing.T) {
 	before := a.Held()[0]
 	_, backup := c.Backup(t.Context(), "a", backupRequest(t))
 	for name, err := range map[string]error{
-		"a live round":    copyTo(t, c, volumerpc.Live),
-		"a standby round": copyTo(t, c, volumerpc.Instant),
-		"a backup":        backup,
-		"a move":          c.Close(t.Context(), "a", at(1)),
+		"a live sync":    copyTo(t, c, volumerpc.Live),
+		"a standby sync": copyTo(t, c, volumerpc.Instant),
+		"a backup":       backup,
+		"a move":         c.Close(t.Context(), "a", at(1)),
 	} {
 		if !errdefs.IsUnavailable(err) || !errors.Is(err, volumerpc.ErrUnconfirmed) {
 			t.Errorf("%s: got %v, want to be told to try later", name, err)
@@ -119,13 +119,13 @@ func TestActivate_TakesAMirrorAndAFormerSwarmsCopy(t *testing.T) {
 	a.put(t, "a mistake")
 	take := func(node string, role rules.Role, ref volumerpc.Ref) {
 		t.Helper()
-		pieces, err := c.Pieces(t.Context(), node, volumerpc.Measure{All: true})
+		dirs, err := c.DataDirs(t.Context(), node, volumerpc.Measure{All: true})
 		must(t, err)
-		p := pieces[slices.IndexFunc(pieces, func(p rules.Piece) bool { return p.Role == role })]
-		if !p.Whole || p.Files != 1 || p.Written == 0 {
-			t.Errorf("got %+v", p)
+		d := dirs[slices.IndexFunc(dirs, func(d rules.DataDir) bool { return d.Role == role })]
+		if !d.Whole || d.Files != 1 || d.Written == 0 {
+			t.Errorf("got %+v", d)
 		}
-		must(t, c.Activate(t.Context(), node, ref, volumerpc.Source{Origin: object.OriginKept, Key: p.Key}))
+		must(t, c.Activate(t.Context(), node, ref, volumerpc.Source{Origin: object.OriginKept, Key: d.Key}))
 	}
 	take("a", rules.Mirror, at(2))
 	a.has(t, "pg", "f", "first")

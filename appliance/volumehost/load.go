@@ -21,11 +21,11 @@ const loadReserve = 64 << 20
 // Load implements [volumerpc.Node]. It restores a dump by feeding it to a separate container of the
 // service, on scratch space. Tasks and clients therefore never see a database that is half loaded, and a
 // failure leaves the volume as it was.
-func (rs *restorer) Load(ctx context.Context, req volumerpc.Trial, progress volumerpc.Progress) (res volumerpc.Result, err error) {
+func (rs *restorer) Load(ctx context.Context, req volumerpc.RestoreTest, progress volumerpc.Progress) (res volumerpc.Result, err error) {
 	if err = rs.volumes.MayReceive(volumes.Ref(req.Ref), volumes.Unpacked); err != nil {
 		return res, err
 	}
-	t := &trial{restorer: rs, Trial: req, progress: progress}
+	t := &restoreTest{restorer: rs, RestoreTest: req, progress: progress}
 	attempt := func(ctx context.Context, scratch tasks.Scratch) (err error) {
 		if err = t.load(ctx, scratch); err == nil {
 			res, err = t.keepLoaded(ctx, rs.volumes.Path(scratch.Name))
@@ -41,17 +41,17 @@ func (rs *restorer) Load(ctx context.Context, req volumerpc.Trial, progress volu
 
 // roomToLoad is called regularly during a load, and returns an error if the reserve is used up. The database goes on
 // writing while spare data is deleted (room.go), so the deletion begins early, at twice the reserve.
-func (t *trial) roomToLoad(ctx context.Context) error {
+func (t *restoreTest) roomToLoad(ctx context.Context) error {
 	if t.disk.makeRoom(ctx, t.ID, loadReserve, loadReserve) == nil {
 		return nil
 	}
 	return t.disk.makeRoom(ctx, t.ID, 1, loadReserve)
 }
 
-func (t *trial) loader() command { return command{what: "the restore command", text: t.Restore} }
+func (t *restoreTest) loader() command { return command{what: "the restore command", text: t.Restore} }
 
 // load runs the service on scratch space, feeds it the dump, and stops it, so that the files are at rest.
-func (t *trial) load(ctx context.Context, scratch tasks.Scratch) error {
+func (t *restoreTest) load(ctx context.Context, scratch tasks.Scratch) error {
 	s, err := t.start(ctx, scratch)
 	if err != nil {
 		return err
@@ -71,7 +71,7 @@ func (t *trial) load(ctx context.Context, scratch tasks.Scratch) error {
 
 // keepLoaded moves dir, the scratch space with the loaded database, into the volume's directory for an unpacked
 // backup. The leader then activates that directory in place of the volume's data.
-func (t *trial) keepLoaded(ctx context.Context, dir string) (volumerpc.Result, error) {
+func (t *restoreTest) keepLoaded(ctx context.Context, dir string) (volumerpc.Result, error) {
 	ref := volumes.Ref(t.Ref)
 	taken := t.snapshot.Time.UnixNano()
 	size, err := treesync.Measure(ctx, dir)

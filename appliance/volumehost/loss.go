@@ -17,11 +17,11 @@ import (
 	rules "skep/store/volumes"
 )
 
-// If all of a volume's data is deleted by mistake, the next round of copying repeats that on the standby. The
+// If all of a volume's data is deleted by mistake, the next sync repeats that on the standby. The
 // standby keeps earlier states (earlier.go), but those age, and give way for room. The state before such a loss is
 // reported, and must last until a user removes it. It is therefore saved in two steps:
 //
-//   - Before the round with the loss commits, pinBeforeLoss pins the state, so that it is not deleted.
+//   - Before the sync with the loss commits, pinBeforeLoss pins the state, so that it is not deleted.
 //   - Afterwards, rescue turns the state into a local volume of its own, and removes the pin.
 //
 // A state is identified by its instant, the time of its snapshot in Unix nanoseconds.
@@ -71,14 +71,14 @@ func writeLoss(dir volumes.Held, l loss) error {
 	return durable.ReplaceFile(lossPath(dir), text, 0o600)
 }
 
-// pinBeforeLoss is called before a round takes a copy from the state present to the instant next. If that round empties
+// pinBeforeLoss is called before a sync takes a copy from the state present to the instant next. If that sync empties
 // the copy, it pins the state before the deletion. It reports whether a state is pinned.
 func (h *history) pinBeforeLoss(held volumes.Held, present moment, next int64, empties bool) (pinned bool, err error) {
 	last, err := readLoss(held)
 	if pinned = last.Pinned != 0; err != nil || pinned || !empties {
 		return pinned, err
 	}
-	rescued := slices.DeleteFunc(h.volumes.BeforeLoss(), func(p volumes.Piece) bool { return p.ID != held.ID })
+	rescued := slices.DeleteFunc(h.volumes.BeforeLoss(), func(d volumes.DataDir) bool { return d.ID != held.ID })
 	if len(rescued) >= maxLosses {
 		return false, nil
 	}
@@ -86,7 +86,7 @@ func (h *history) pinBeforeLoss(held volumes.Held, present moment, next int64, e
 	return true, writeLoss(held, loss{At: next, Pinned: before.taken})
 }
 
-// pinnedState returns the pinned state of a copy, if it has one and the round with the loss has committed.
+// pinnedState returns the pinned state of a copy, if it has one and the sync with the loss has committed.
 func pinnedState(held volumes.Held) (earlier, bool) {
 	l := knownLoss(held)
 	if l.Pinned == 0 {
@@ -112,7 +112,7 @@ func Pinned(dir volumes.Held) bool {
 }
 
 // rescue makes the pinned state of a volume's copy a local volume, and removes the pin. The caller holds the lane
-// receiving, so no round writes the copy, and has called [Host.settle].
+// receiving, so no sync writes the copy, and has called [Host.settle].
 func (h *history) rescue(ctx context.Context, id string) error {
 	held, ok := h.volumes.Slot(id, volumes.Copy)
 	if !ok || held.Role != volumes.Copy {
@@ -146,7 +146,7 @@ type Loss struct {
 	Volume string
 	// Local is the local volume that has it. It is empty while the disk lacks the room for one.
 	Local string
-	// Key identifies the state in the node's list of data: see [rules.Piece].
+	// Key identifies the state in the node's list of data: see [rules.DataDir].
 	Key   string
 	Taken time.Time
 	// ID returns the ID by which users name the state, given the ID of its node.
@@ -156,9 +156,9 @@ type Loss struct {
 // Losses returns the states before a loss that this node keeps. Once the volume is removed, or has left this node,
 // such a state is only data that was set aside.
 func (h *history) Losses() (all []Loss) {
-	for _, p := range h.volumes.BeforeLoss() {
-		if _, held := h.volumes.Slot(p.ID, volumes.Copy); held {
-			all = append(all, Loss{Volume: p.Name, Local: p.Volume, Key: p.Key, Taken: time.Unix(0, p.Taken)})
+	for _, d := range h.volumes.BeforeLoss() {
+		if _, held := h.volumes.Slot(d.ID, volumes.Copy); held {
+			all = append(all, Loss{Volume: d.Name, Local: d.Volume, Key: d.Key, Taken: time.Unix(0, d.Taken)})
 		}
 	}
 	for _, held := range h.histories() {
@@ -168,7 +168,7 @@ func (h *history) Losses() (all []Loss) {
 		}
 	}
 	for i, l := range all {
-		all[i].ID = func(node string) string { return (&rules.Piece{Node: node, Key: l.Key}).Handle() }
+		all[i].ID = func(node string) string { return (&rules.DataDir{Node: node, Key: l.Key}).Handle() }
 	}
 	return all
 }

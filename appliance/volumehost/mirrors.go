@@ -48,7 +48,7 @@ type mirrors struct {
 
 	// taken has the time of each mirror's snapshot, by the volume's ID. A mirror without an entry may be
 	// inconsistent: its snapshot has failed or is under way, or an earlier process made it. Mirrors are
-	// not synced, so a power cut may have damaged such a one.
+	// not flushed to disk, so a power cut may have damaged such a one.
 	taken   sync.Map
 	tracers writes.Tracers
 

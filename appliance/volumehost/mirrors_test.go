@@ -23,7 +23,7 @@ import (
 
 func TestMissedWrite_IsReportedUntilTheNextBackup(t *testing.T) {
 	c, a, _ := pair(t)
-	_, err := c.Copy(t.Context(), round(1, "a", "b", volumerpc.Instant), nil)
+	_, err := c.Copy(t.Context(), syncRequest(1, "a", "b", volumerpc.Instant), nil)
 	must(t, err, a.NoteMiss(volumes.Ref(at(1))), c.DropMirror(t.Context(), "a", at(1)))
 	reopened, err := volumes.Open(volumes.Config{Dir: a.Dir(), Pinned: volumehost.Pinned, Logger: slog.New(slog.DiscardHandler)})
 	must(t, err)
@@ -51,10 +51,10 @@ func (c watchedConn) Read(b []byte) (int, error) {
 	return c.Conn.Read(b)
 }
 
-func TestMove_LeavesADiskThatFillsUpDuringTheLastRound(t *testing.T) {
+func TestMove_LeavesADiskThatFillsUpDuringTheLastSync(t *testing.T) {
 	c, a, b := pair(t)
-	ctx, last := t.Context(), round(1, "a", "b", volumerpc.Final)
-	_, err := c.Copy(ctx, round(1, "a", "b", volumerpc.Instant), nil)
+	ctx, last := t.Context(), syncRequest(1, "a", "b", volumerpc.Final)
+	_, err := c.Copy(ctx, syncRequest(1, "a", "b", volumerpc.Instant), nil)
 	a.put(t, "second")
 	must(t, err, c.Close(ctx, "a", at(1)))
 
@@ -67,19 +67,19 @@ func TestMove_LeavesADiskThatFillsUpDuringTheLastRound(t *testing.T) {
 
 	a.host.DropSpares(ctx)
 	if _, err = os.Stat(a.Mirror(at(1).ID)); !errors.Is(err, os.ErrNotExist) {
-		t.Errorf("the mirror has outlasted the round: %v", err)
+		t.Errorf("the mirror has outlasted the sync: %v", err)
 	}
 }
 
-func TestShutdown_SendsTheLastRoundWithoutRoomForAMirror(t *testing.T) {
+func TestShutdown_SendsTheLastSyncWithoutRoomForAMirror(t *testing.T) {
 	t.Run("the mirror is gone", func(t *testing.T) { shutDownWithoutRoom(t, true) })
 	t.Run("the mirror cannot grow", func(t *testing.T) { shutDownWithoutRoom(t, false) })
 }
 
-func shutDownWithoutRoom(t *testing.T, roundHasFailed bool) {
+func shutDownWithoutRoom(t *testing.T, syncHasFailed bool) {
 	t.Helper()
 	c, a, b := pair(t)
-	ctx, standby := t.Context(), round(1, "a", "b", volumerpc.Instant)
+	ctx, standby := t.Context(), syncRequest(1, "a", "b", volumerpc.Instant)
 	a.onSmallDisk(t, c)
 	a.put(t, "first")
 	_, err := c.Copy(ctx, standby, nil)
@@ -88,9 +88,9 @@ func shutDownWithoutRoom(t *testing.T, roundHasFailed bool) {
 	a.put(t, last)
 	room, err := treesync.Room(a.Dir())
 	must(t, err, os.WriteFile(filepath.Join(a.Dir(), ".other-data"), make([]byte, room), 0o600))
-	if roundHasFailed {
+	if syncHasFailed {
 		if _, err = c.Copy(ctx, standby, nil); !errdefs.IsResourceExhausted(err) || !strings.Contains(err.Error(), "on its home") {
-			t.Errorf("a round under a running task: %v", err)
+			t.Errorf("a sync under a running task: %v", err)
 		}
 	}
 	a.host.BeginShutdown(true)
@@ -99,6 +99,6 @@ func shutDownWithoutRoom(t *testing.T, roundHasFailed bool) {
 	must(t, err, c.Activate(ctx, "b", at(2), volumerpc.Source{Origin: object.OriginCopy}))
 	b.has(t, "pg", "f", last)
 	if stopped == 0 || sent.Taken < stopped {
-		t.Errorf("the round of %d does not count as the last after %d", sent.Taken, stopped)
+		t.Errorf("the sync of %d does not count as the last after %d", sent.Taken, stopped)
 	}
 }

@@ -19,8 +19,8 @@ import (
 const (
 	// baseWait is how long a new home waits for a base that is still being built. Its tasks wait, too.
 	baseWait = 2 * time.Second
-	// roundWait is how long each round of a move waits for it. The tasks run, but the copy ages.
-	roundWait = 5 * time.Second
+	// syncWait is how long each sync of a move waits for it. The tasks run, but the copy ages.
+	syncWait = 5 * time.Second
 )
 
 // baseBuild is a base that is being built in the background.
@@ -33,7 +33,7 @@ type baseBuild struct {
 	done    chan struct{}
 }
 
-// baseBuilds has the last build of each copy by the volume's ID, until the next round has seen its end.
+// baseBuilds has the last build of each copy by the volume's ID, until the next sync has seen its end.
 type baseBuilds struct{ byID sync.Map }
 
 func (bs *baseBuilds) of(id string) *baseBuild {
@@ -51,8 +51,8 @@ func (bs *baseBuilds) end(id string, patience time.Duration) {
 	}
 }
 
-// holdsUpMove reports whether a move needs another round before its tasks stop, and gives the build some time. Only the
-// round after the build's end brings the base up to date. A retry is not waited for, or the move might never end.
+// holdsUpMove reports whether a move needs another sync before its tasks stop, and gives the build some time. Only the
+// sync after the build's end brings the base up to date. A retry is not waited for, or the move might never end.
 func (bs *baseBuilds) holdsUpMove(ctx context.Context, id string) bool {
 	b := bs.of(id)
 	if b == nil || b.isRetry {
@@ -61,7 +61,7 @@ func (bs *baseBuilds) holdsUpMove(ctx context.Context, id string) bool {
 	select {
 	case <-b.done:
 	case <-ctx.Done():
-	case <-time.After(roundWait):
+	case <-time.After(syncWait):
 	}
 	return true
 }
@@ -77,7 +77,7 @@ func (bs *baseBuilds) stop(ctx context.Context, id string) {
 	}
 }
 
-// tendBase brings the base of a copy up to date after a round, or begins to build one. size is the copy's. The caller
+// tendBase brings the base of a copy up to date after a sync, or begins to build one. size is the copy's. The caller
 // holds the lane receiving.
 func (h *history) tendBase(ctx context.Context, held volumes.Held, size treesync.Totals) error {
 	last := h.bases.of(held.ID)

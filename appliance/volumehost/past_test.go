@@ -21,7 +21,7 @@ func (h *Host) StallBase(id string) (resume context.CancelFunc) {
 	return b.cancel
 }
 
-// AwaitJoin waits until a join that a round has begun has deleted its past, or until ctx ends.
+// AwaitJoin waits until a join that a sync has begun has deleted its past, or until ctx ends.
 func (h *Host) AwaitJoin(ctx context.Context) {
 	for len(h.volumes.Pasts()) > 0 && pace.Pause(ctx, time.Millisecond) == nil {
 	}

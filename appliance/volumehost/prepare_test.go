@@ -8,8 +8,8 @@ import (
 	"skep/exec/volumes"
 )
 
-// FreeForRound is what a round calls while it lacks room.
-func (h *Host) FreeForRound(ctx context.Context) bool { return h.freeForRound(ctx, math.MaxInt64) }
+// FreeForSync is what a sync calls while it lacks room.
+func (h *Host) FreeForSync(ctx context.Context) bool { return h.freeForSync(ctx, math.MaxInt64) }
 
 // DropSpares is what the owner of a full disk does.
 func (h *Host) DropSpares(ctx context.Context) {

@@ -7,7 +7,7 @@ import (
 	"skep/exec/treesync"
 )
 
-// Each round of copying leaves the standby an earlier state of the volume, to which a user can return. This file
+// Each sync leaves the standby an earlier state of the volume, to which a user can return. This file
 // decides which states stay: many recent ones, fewer old ones, the fullest ones, and the one before a large loss. A
 // program may halve its files as a routine, so nobody is warned of such a loss.
 //
@@ -42,7 +42,7 @@ const (
 	lossLife = 7 * 24 * time.Hour
 )
 
-// surplus returns the instants of the states that need not stay. states are in the order of their rounds.
+// surplus returns the instants of the states that need not stay. states are in the order of their syncs.
 func surplus(states []moment, present int64) (instants []int64) {
 	if len(states) == 0 {
 		return nil
@@ -99,7 +99,7 @@ func aroundLoss(states []moment, present int64) []moment {
 	return nil
 }
 
-// unexpired returns the instants that are still worth keeping, of states to which no round adds any more.
+// unexpired returns the instants that are still worth keeping, of states to which no sync adds any more.
 func unexpired(states []moment, now int64) (instants []int64) {
 	lost := aroundLoss(states, now)
 	for _, s := range states {

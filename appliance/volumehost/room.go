@@ -28,7 +28,7 @@ func (h *Host) Spares(ctx context.Context) ([]room.Spare, error) {
 
 func (m *mirrors) spareMirrors() (all []room.Spare) {
 	for _, home := range m.volumes.Held() {
-		// The last round of a move is short, and may be the volume's way off this disk.
+		// The last sync of a move is short, and may be the volume's way off this disk.
 		isLeaving := home.Role == volumes.Closed && m.lanes.busy(home.ID, mirroring)
 		if isLeaving || !m.hasMirror(home.ID) {
 			continue

@@ -11,11 +11,11 @@ import (
 	"skep/store/pace"
 )
 
-// A home that returns after a failover is set aside, since it may have writes that no copy has got. The last round of a
-// shutdown therefore seals it. If the seal is intact at its return, it becomes a copy of that round instead, and the
-// leader judges it by its lineage like any other: it is still set aside if the new home does not descend from that round.
+// A home that returns after a failover is set aside, since it may have writes that no copy has got. The last sync of a
+// shutdown therefore seals it. If the seal is intact at its return, it becomes a copy of that sync instead, and the
+// leader judges it by its lineage like any other: it is still set aside if the new home does not descend from that sync.
 
-// sealTimeout is how long seals may delay a last round, which matters more.
+// sealTimeout is how long seals may delay a last sync, which matters more.
 const sealTimeout = 10 * time.Second
 
 // stampsForSeals is called before a snapshot. It returns the digests of the homes that may fail over, and whose writers
@@ -60,7 +60,7 @@ func settledStamps(ctx context.Context, dir string) (string, error) {
 	}
 }
 
-// seal notes that a home equals a snapshot, unless stamps is empty. The round goes on without a seal, too.
+// seal notes that a home equals a snapshot, unless stamps is empty. The sync goes on without a seal, too.
 func (sn *sender) seal(ctx context.Context, s *snapshot, stamps string) {
 	if stamps == "" {
 		return

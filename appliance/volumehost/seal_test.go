@@ -16,7 +16,7 @@ import (
 	"skep/store/object"
 )
 
-func TestSetAside_KeepsAFormerHomeOnlyIfItMayHaveChangedAfterItsLastRound(t *testing.T) {
+func TestSetAside_KeepsAFormerHomeOnlyIfItMayHaveChangedAfterItsLastSync(t *testing.T) {
 	needs.Slow(t)
 	t.Parallel()
 	for name, c := range map[string]struct {
@@ -60,7 +60,7 @@ func TestSetAside_KeepsAFormerHomeOnlyIfItMayHaveChangedAfterItsLastRound(t *tes
 			copy(mapped, "final")
 			must(t, a.leases.Replace("id1", "", &lease.Terms{Key: make([]byte, 32)}))
 			a.host.BeginShutdown(false)
-			_, err = client.Copy(ctx, round(1, "a", "b", volumerpc.Instant), nil)
+			_, err = client.Copy(ctx, syncRequest(1, "a", "b", volumerpc.Instant), nil)
 			must(t, err, client.Activate(ctx, "b", at(2), volumerpc.Source{Origin: object.OriginCopy}))
 			c.after(t, a, mapped)
 
@@ -76,7 +76,7 @@ func TestSetAside_KeepsAFormerHomeOnlyIfItMayHaveChangedAfterItsLastRound(t *tes
 			if held, _ := a.Find(volumes.Ref(at(1)), volumes.Copy); held.Taken == 0 || len(a.Diverged()) > 0 {
 				t.Fatalf("it has %+v, and has set aside %v", held, a.Diverged())
 			}
-			_, err = client.Copy(ctx, round(2, "b", "a", volumerpc.Instant), nil)
+			_, err = client.Copy(ctx, syncRequest(2, "b", "a", volumerpc.Instant), nil)
 			must(t, err)
 		})
 	}

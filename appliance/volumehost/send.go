@@ -16,7 +16,7 @@ import (
 	"skep/store/pace"
 )
 
-// sender is the home's side of a round.
+// sender is the home's side of a sync.
 type sender struct {
 	volumes  *volumes.Store
 	lanes    *lanes
@@ -28,7 +28,7 @@ type sender struct {
 }
 
 // Send implements [volumerpc.Node].
-func (sn *sender) Send(ctx context.Context, conn io.ReadWriter, r volumerpc.Round, progress volumerpc.Progress) error {
+func (sn *sender) Send(ctx context.Context, conn io.ReadWriter, r volumerpc.SyncRequest, progress volumerpc.Progress) error {
 	o := treesync.SendOptions{Source: fmt.Sprint(r.From, "/", r.ID, "/", r.Epoch), Rate: r.Rate, Progress: progress}
 	switch r.Mode {
 	case volumerpc.Live, volumerpc.Dry:
@@ -43,7 +43,7 @@ func (sn *sender) Send(ctx context.Context, conn io.ReadWriter, r volumerpc.Roun
 }
 
 // sendLive reads the open home while its tasks write. Without a note, the copy does not count as whole.
-func (sn *sender) sendLive(ctx context.Context, conn io.ReadWriter, r volumerpc.Round, o treesync.SendOptions) error {
+func (sn *sender) sendLive(ctx context.Context, conn io.ReadWriter, r volumerpc.SyncRequest, o treesync.SendOptions) error {
 	o.Live = true
 	return sn.lanes.onHome(ctx, r.Ref, volumes.Home, sending, func(ctx context.Context, home volumes.Held) error {
 		err := sn.volumes.Observe(home.Ref)
@@ -54,8 +54,8 @@ func (sn *sender) sendLive(ctx context.Context, conn io.ReadWriter, r volumerpc.
 	})
 }
 
-// sendInstant reads a snapshot, and holds no lane meanwhile. It takes one unless that of the round's group is there.
-func (sn *sender) sendInstant(ctx context.Context, conn io.ReadWriter, r volumerpc.Round, o treesync.SendOptions) (err error) {
+// sendInstant reads a snapshot, and holds no lane meanwhile. It takes one unless that of the sync's group is there.
+func (sn *sender) sendInstant(ctx context.Context, conn io.ReadWriter, r volumerpc.SyncRequest, o treesync.SendOptions) (err error) {
 	s := sn.instants.claim(r.At, r.Ref)
 	if s == nil {
 		stop := sn.mirrors.reportSnapshots(ctx, r, o.Progress)
@@ -72,9 +72,9 @@ func (sn *sender) sendInstant(ctx context.Context, conn io.ReadWriter, r volumer
 	}))
 }
 
-// reportSnapshots shows progress while the mirrors of a round are worked on, also for a backup that it waits for. The
-// leader ends a round without progress, and cannot know how long a snapshot needs: the volume may just have been filled.
-func (m *mirrors) reportSnapshots(ctx context.Context, r volumerpc.Round, progress volumerpc.Progress) (stop func()) {
+// reportSnapshots shows progress while the mirrors of a sync are worked on, also for a backup that it waits for. The
+// leader ends a sync without progress, and cannot know how long a snapshot needs: the volume may just have been filled.
+func (m *mirrors) reportSnapshots(ctx context.Context, r volumerpc.SyncRequest, progress volumerpc.Progress) (stop func()) {
 	ctx, stop = context.WithCancel(ctx)
 	work := func() (sum int64) {
 		for _, ref := range append([]volumerpc.Ref{r.Ref}, r.With...) {
@@ -97,7 +97,7 @@ func (m *mirrors) reportSnapshots(ctx context.Context, r volumerpc.Round, progre
 }
 
 // sendFinal reads a closed home. No task can write any more, so it is consistent.
-func (sn *sender) sendFinal(ctx context.Context, conn io.ReadWriter, r volumerpc.Round, o treesync.SendOptions) error {
+func (sn *sender) sendFinal(ctx context.Context, conn io.ReadWriter, r volumerpc.SyncRequest, o treesync.SendOptions) error {
 	send := func(ctx context.Context) error {
 		return sn.lanes.onHome(ctx, r.Ref, volumes.Closed, sending, func(ctx context.Context, home volumes.Held) error {
 			// The copy becomes equal to the closed home, so it gets the same lineage.
@@ -111,7 +111,7 @@ func (sn *sender) sendFinal(ctx context.Context, conn io.ReadWriter, r volumerpc
 	}
 	return sn.lanes.run(ctx, r.ID, mirroring, true, func(ctx context.Context) error {
 		o.Mirror = sn.mirrors.opened(r.ID)
-		sn.mirrors.taken.Delete(r.ID) // The round may change it.
+		sn.mirrors.taken.Delete(r.ID) // The sync may change it.
 		defer sn.mirrors.noteMiss(ctx, volumes.Ref(r.Ref), o.Mirror)
 		return send(ctx)
 	})

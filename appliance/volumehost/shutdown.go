@@ -39,7 +39,7 @@ func (l *leases) Shutdown() *rules.Shutdown {
 	out := &rules.Shutdown{PowersOff: s.powersOff, Stopped: map[string]int64{}}
 	for _, home := range l.volumes.Held() {
 		written, standalone := l.writersOf(home.Name)
-		// A standalone container is stopped only after the node's process, so no round can follow its last write.
+		// A standalone container is stopped only after the node's process, so no sync can follow its last write.
 		if home.Role != volumes.Home || standalone {
 			continue
 		}

@@ -24,8 +24,8 @@ const (
 
 // Verify implements [volumerpc.Node]. It tests whether a backup could be restored, without touching the volume, and
 // records the verdict in the backup's repository.
-func (rs *restorer) Verify(ctx context.Context, req volumerpc.Trial) (proof volumerpc.Proof, err error) {
-	t := &trial{restorer: rs, Trial: req}
+func (rs *restorer) Verify(ctx context.Context, req volumerpc.RestoreTest) (proof volumerpc.Proof, err error) {
+	t := &restoreTest{restorer: rs, RestoreTest: req}
 	err = rs.lanes.run(ctx, req.ID, verifying, true, func(ctx context.Context) error {
 		return t.open(ctx, func(ctx context.Context) (err error) {
 			proof, err = t.verify(ctx)
@@ -39,11 +39,11 @@ func (rs *restorer) Verify(ctx context.Context, req volumerpc.Trial) (proof volu
 // judge decides what the outcome of a verification says about the backup. The backup is proved if all went well,
 // damaged if its data cannot be read, and rejected if the user's command or the service failed on that data. judge
 // records such a verdict in the repository, and returns the backup with it.
-func (t *trial) judge(ctx context.Context, outcome error) object.Backup {
+func (t *restoreTest) judge(ctx context.Context, outcome error) object.Backup {
 	s := t.snapshot
 	exit, exited := errors.AsType[*exitError](outcome)
 	commandRefused := exited && isVerdict(exit.code)
-	serviceDied := errors.Is(outcome, tasks.ErrTrialEnded)
+	serviceDied := errors.Is(outcome, tasks.ErrRestoreTestEnded)
 	s.Damaged = errors.Is(outcome, restic.ErrDamaged)
 	s.Rejected = commandRefused || serviceDied
 	s.Proved = time.Time{}
@@ -66,9 +66,9 @@ func isVerdict(code int) bool { return code != cannotExecute && code != notFound
 
 // verify tries the backup as thoroughly as it can. It reads the backup back, or restores it into scratch
 // space, or also runs the user's commands on it.
-func (t *trial) verify(ctx context.Context) (volumerpc.Proof, error) {
+func (t *restoreTest) verify(ctx context.Context) (volumerpc.Proof, error) {
 	loadsDump := t.snapshot.Dump && t.Restore != ""
-	hasCommands := t.Trial.Verify != "" || loadsDump
+	hasCommands := t.RestoreTest.Verify != "" || loadsDump
 	wantsRestore := hasCommands || t.Scratch
 	// obstacle is why the backup cannot be restored here, or nil.
 	var obstacle error
@@ -95,20 +95,20 @@ func (t *trial) verify(ctx context.Context) (volumerpc.Proof, error) {
 		attempt = t.tryDump
 	}
 	err := t.tryWithRetry(ctx, func(context.Context) error { return treesync.CheckRoom(t.volumes.Dir(), 1) }, attempt)
-	return volumerpc.Proof{Restored: err == nil, Checked: err == nil && t.Trial.Verify != ""}, err
+	return volumerpc.Proof{Restored: err == nil, Checked: err == nil && t.RestoreTest.Verify != ""}, err
 }
 
 // room estimates the space that the backup takes when it is restored. The backup's size includes the
 // holes of sparse files, and the volume's measured size does not. If the estimate is too low,
 // withScratch ends the attempt before the disk is full.
-func (t *trial) room() int64 {
+func (t *restoreTest) room() int64 {
 	if measured := t.sizes.of(t.ID).Size; measured > 0 && !t.snapshot.Dump {
 		return min(t.snapshot.Size, measured)
 	}
 	return t.snapshot.Size
 }
 
-func (t *trial) readBack(ctx context.Context) error {
+func (t *restoreTest) readBack(ctx context.Context) error {
 	var done int64
 	wait := t.paced(ctx)
 	_, err := t.from.ReadBack(ctx, t.snapshot.ID, func(bytes int64) {
@@ -118,10 +118,12 @@ func (t *trial) readBack(ctx context.Context) error {
 	return err
 }
 
-func (t *trial) check() command { return command{what: "the verify command", text: t.Trial.Verify} }
+func (t *restoreTest) check() command {
+	return command{what: "the verify command", text: t.RestoreTest.Verify}
+}
 
 // tryFiles restores the backup, compares the files with it, and runs the verify command if there is one.
-func (t *trial) tryFiles(ctx context.Context, scratch tasks.Scratch) error {
+func (t *restoreTest) tryFiles(ctx context.Context, scratch tasks.Scratch) error {
 	dir := t.volumes.Path(scratch.Name)
 	wait := t.paced(ctx)
 	if _, err := t.from.Restore(ctx, t.snapshot.ID, dir, func(done, _ int64) { wait(done) }); err != nil {
@@ -130,7 +132,7 @@ func (t *trial) tryFiles(ctx context.Context, scratch tasks.Scratch) error {
 	if err := t.from.Compare(ctx, t.snapshot.ID, dir); err != nil {
 		return fmt.Errorf("compare the restored files with the backup: %w", err)
 	}
-	if t.Trial.Verify == "" {
+	if t.RestoreTest.Verify == "" {
 		return nil
 	}
 	s, err := t.start(ctx, scratch)
@@ -149,7 +151,7 @@ func (t *trial) tryFiles(ctx context.Context, scratch tasks.Scratch) error {
 }
 
 // tryDump loads a dump and checks the result. Without a command to load it, the check gets the dump.
-func (t *trial) tryDump(ctx context.Context, scratch tasks.Scratch) error {
+func (t *restoreTest) tryDump(ctx context.Context, scratch tasks.Scratch) error {
 	s, err := t.start(ctx, scratch)
 	if err != nil {
 		return err
@@ -157,7 +159,7 @@ func (t *trial) tryDump(ctx context.Context, scratch tasks.Scratch) error {
 	if t.Restore == "" {
 		return t.feed(ctx, s, t.check(), false)
 	}
-	if err = t.feed(ctx, s, t.loader(), true); err != nil || t.Trial.Verify == "" {
+	if err = t.feed(ctx, s, t.loader(), true); err != nil || t.RestoreTest.Verify == "" {
 		return err
 	}
 	s.listens = true // It has taken the dump.

@@ -46,9 +46,9 @@ func BenchmarkTransfer(b *testing.B) {
 				}
 				fill(b, p.from, files, 1, 100_000)
 				b.ReportMetric(timed(peer), "rsync-first-s")
-				b.ReportMetric(timed(func() { p.round(b, "") }), "first-s")
+				b.ReportMetric(timed(func() { p.sync(b, "") }), "first-s")
 				fill(b, p.from, files, 100, 100_000)
-				b.ReportMetric(timed(func() { p.round(b, "final") }), "final-s")
+				b.ReportMetric(timed(func() { p.sync(b, "final") }), "final-s")
 				b.ReportMetric(timed(peer), "rsync-final-s")
 			}
 		})
@@ -66,8 +66,8 @@ func BenchmarkMemory(b *testing.B) {
 				debug.FreeOSMemory()
 				must(b, os.WriteFile("/proc/self/clear_refs", []byte("5"), 0)) // It resets the peak.
 				idle := peakMiB(b)
-				p.round(b, "")
-				b.ReportMetric(timed(func() { p.round(b, "final") }), "final-s")
+				p.sync(b, "")
+				b.ReportMetric(timed(func() { p.sync(b, "final") }), "final-s")
 				b.ReportMetric(peakMiB(b)-idle, "MiB")
 			}
 		})

@@ -46,7 +46,7 @@ func (f *faulty) Write(p []byte) (int, error) {
 func TestWholeCopy_SurvivesAFaultAnywhereInTheStream(t *testing.T) {
 	t.Parallel()
 	p := newPair(t, memory(t, ""))
-	p.round(t, "old")
+	p.sync(t, "old")
 	old := map[string]treetest.Description{"old": treetest.Describe(t, p.to)}
 	r := rand.New(rand.NewPCG(3, 3))
 	for range 20 {
@@ -95,7 +95,7 @@ func TestRecover_FinishesAJournalFromAnyFileOn(t *testing.T) {
 	t.Parallel()
 	for seed, name := range []string{"a/b/c/deep", "a-", "a.d/x", "capable", "closed", "large", "setuid", "sparse"} {
 		p := newPair(t, memory(t, ""))
-		p.round(t, "old")
+		p.sync(t, "old")
 		r := rand.New(rand.NewPCG(uint64(seed), 4))
 		for range 25 {
 			change(r, p.from)
@@ -108,7 +108,7 @@ func TestRecover_FinishesAJournalFromAnyFileOn(t *testing.T) {
 func TestRecover_SaysThatADamagedJournalLeavesNoWholeCopy(t *testing.T) {
 	t.Parallel()
 	p := newPair(t, memory(t, ""))
-	p.round(t, "old")
+	p.sync(t, "old")
 	p.interrupt(t, "large")
 	writeAt(t, filepath.Join(treesync.StateDir(p.to), "journal"), 500, []byte("damage"))
 	_, err := treesync.Recover(p.to)
@@ -116,11 +116,11 @@ func TestRecover_SaysThatADamagedJournalLeavesNoWholeCopy(t *testing.T) {
 	if note, noteErr := treesync.Note(p.to); len(note) > 0 || noteErr != nil {
 		t.Fatalf("the note is %q, %v", note, noteErr)
 	}
-	p.round(t, "again")
+	p.sync(t, "again")
 	treetest.Equal(t, p.from, p.to)
 }
 
-// cutPower stops the file system at dir, which loses what it has not synced.
+// cutPower stops the file system at dir, which loses what it has not flushed.
 func cutPower(dir string) error {
 	f, err := os.Open(dir)
 	if err != nil {
@@ -137,7 +137,7 @@ func TestWholeCopy_SurvivesPowerCuts(t *testing.T) {
 	p, image := newPair(t, memory(t, "")), format(t, "ext4", 24<<20)
 	p.to = filepath.Join(mount(t, image), "to")
 	start := time.Now()
-	p.round(t, "first")
+	p.sync(t, "first")
 	took, last := time.Since(start), "first"
 	r := rand.New(rand.NewPCG(5, 5))
 	for i := range 12 {
@@ -145,7 +145,7 @@ func TestWholeCopy_SurvivesPowerCuts(t *testing.T) {
 		for range 10 {
 			change(r, p.from)
 		}
-		note := fmt.Sprint("round ", i)
+		note := fmt.Sprint("sync ", i)
 		states[note] = treetest.Describe(t, p.from)
 		cut := make(chan error)
 		time.AfterFunc(time.Duration(r.Int64N(int64(took)*3/2)), func() { cut <- cutPower(filepath.Dir(p.to)) })

@@ -15,17 +15,17 @@ import (
 	"skep/store/durable"
 )
 
-// A standby copy faithfully repeats an accidental deletion, so it keeps earlier states to go back to. A round, which is
+// A standby copy faithfully repeats an accidental deletion, so it keeps earlier states to go back to. A sync, which is
 // one update of the copy, changes files in place, so neither hard links nor, on ext4, clones can preserve the old tree.
-// Instead the round saves the data that it is about to overwrite or remove. An earlier state is therefore a reverse
+// Instead the sync saves the data that it is about to overwrite or remove. An earlier state is therefore a reverse
 // difference from the next state:
 //
 //	oldest state <- ... <- newest state <- the copy itself
 //
 // A note is an opaque value that identifies one version of the copy. Each state records its own note and that of the
 // next, so the states form a chain that ends at the copy's present note. A directory that is not on that chain is a
-// stray, and is ignored: the state of a round that has not committed, the remains of a merge, or all states after a
-// round that has saved none.
+// stray, and is ignored: the state of a sync that has not committed, the remains of a merge, or all states after a
+// sync that has saved none.
 
 // earlierDir, in the state directory, has a numbered directory for each earlier state.
 const earlierDir = "earlier"
@@ -143,7 +143,7 @@ func (e Earlier) isHeld() bool {
 	return errors.Is(err, unix.EWOULDBLOCK)
 }
 
-// addEarlier moves the new state in dir to the end of the numbered directories. It joins the chain when its round
+// addEarlier moves the new state in dir to the end of the numbered directories. It joins the chain when its sync
 // commits. The strays are deleted first: no note leads to them, so they cannot be restored.
 func (d ReplicaDir) addEarlier(dir string) (added string, err error) {
 	if err = os.MkdirAll(d.file(earlierDir), 0o700); err != nil {

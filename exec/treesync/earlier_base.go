@@ -16,14 +16,14 @@ import (
 // bytes that the states depend on, and a failover has no time to save them first. A copy can therefore have a base: a
 // second tree with the same files, which takes the copy's place at the end of the chain.
 //
-// The base's note names a version of the copy. The base equals the copy in every byte that no round has changed since
-// that version, and the earlier states list the others. So a base can be built while rounds go on, and an update that
+// The base's note names a version of the copy. The base equals the copy in every byte that no sync has changed since
+// that version, and the earlier states list the others. So a base can be built while syncs go on, and an update that
 // is interrupted is simply repeated.
 
 // baseDir, in the state directory, holds the base.
 const baseDir = "base"
 
-// detachedNote is the note of a base that has taken over the states. No round has it.
+// detachedNote is the note of a base that has taken over the states. No sync has it.
 const detachedNote = "detached"
 
 // ErrNoBase is the error for a copy whose base is missing, unfinished, or older than its earlier states.
@@ -35,7 +35,7 @@ func (d ReplicaDir) Base() ReplicaDir { return Detached(d.file(baseDir)) }
 // Detached returns the tree in a directory that [ReplicaDir.Detach] has made.
 func Detached(dir string) ReplicaDir { return ReplicaDir(filepath.Join(dir, "data")) }
 
-// BuildBase makes a new base. since is a note that the copy had before the call, with no round half applied. Rounds may
+// BuildBase makes a new base. since is a note that the copy had before the call, with no sync half applied. Syncs may
 // run meanwhile, but the earlier state with that note must stay until [ReplicaDir.UpdateBase] has succeeded.
 func (d ReplicaDir) BuildBase(ctx context.Context, since []byte, room ReplicaRoom) error {
 	base := d.Base()
@@ -52,14 +52,14 @@ func (d ReplicaDir) BuildBase(ctx context.Context, since []byte, room ReplicaRoo
 	return durable.ReplaceFile(base.file(noteFile), since, 0o600)
 }
 
-// CopyTo copies the tree into the empty directory to, and syncs it. What changes meanwhile is undefined there.
+// CopyTo copies the tree into the empty directory to, and flushes it to disk. What changes meanwhile is undefined there.
 func (d ReplicaDir) CopyTo(ctx context.Context, to string, room ReplicaRoom) error {
 	return d.withCopier(to, room, func(c *copier) error {
 		return c.walk(ctx, func(e *fstree.Entry) error { return c.copyLive(ctx, e, nil) })
 	})
 }
 
-// UpdateBase makes the base equal to the copy. It reads only what rounds have changed since the last update. No round
+// UpdateBase makes the base equal to the copy. It reads only what syncs have changed since the last update. No sync
 // may be running.
 func (d ReplicaDir) UpdateBase(ctx context.Context, room ReplicaRoom) error {
 	base := d.Base()

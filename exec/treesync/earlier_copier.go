@@ -21,7 +21,7 @@ type copier struct {
 	firstNames map[string]string
 }
 
-// withCopier calls use with a copier from d into the directory to, and syncs the result.
+// withCopier calls use with a copier from d into the directory to, and flushes the result to disk.
 func (d ReplicaDir) withCopier(to string, room ReplicaRoom, use func(*copier) error) (err error) {
 	c := &copier{dir: string(d), room: room, buf: make([]byte, fstree.SpanSize)}
 	if c.from, err = fstree.OpenRoot(c.dir); err != nil {
@@ -47,7 +47,7 @@ func (c *copier) walk(ctx context.Context, visit func(*fstree.Entry) error) erro
 	return walk(ctx, tree, visit)
 }
 
-// copyLive copies an entry of a walk during which rounds go on. If was is set, it copies only the gaps of that.
+// copyLive copies an entry of a walk during which syncs go on. If was is set, it copies only the gaps of that.
 func (c *copier) copyLive(ctx context.Context, e *fstree.Entry, was *former) error {
 	if e.Link != "" {
 		return unlessVanished(c.applier.Put(&Record{Kind: KindLink, Entry: e}))
@@ -168,7 +168,7 @@ func (c *copier) write(ctx context.Context, offset int64, data []byte) error {
 	to := c.applier.Node()
 	if c.unsent += len(data); c.unsent >= checkEvery {
 		c.unsent = 0
-		to.StartWriting() // or the next round's sync would wait for gigabytes
+		to.StartWriting() // or the flush at the end of the next sync would wait for gigabytes
 	}
 	return errors.Join(context.Cause(ctx), c.room.Spend(int64(len(data))), to.Write(data, offset))
 }

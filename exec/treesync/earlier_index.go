@@ -20,7 +20,7 @@ import (
 // several successive states into one difference.
 
 // The directory of an earlier state has an index, and the files that the index refers to: packs of
-// overwritten blocks, and whole files that the round has removed, which are kept by a hard link.
+// overwritten blocks, and whole files that the sync has removed, which are kept by a hard link.
 const (
 	indexFile    = "index"
 	indexVersion = 1

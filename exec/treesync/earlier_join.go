@@ -25,7 +25,7 @@ import (
 const joinDir = "join"
 
 // Join puts the states of the detached tree past before the copy's state with the note oldest, which must be its first.
-// The caller may then delete past. Rounds may go on meanwhile. After a failure or a crash, past still has all of its
+// The caller may then delete past. Syncs may go on meanwhile. After a failure or a crash, past still has all of its
 // states, and Join can be repeated.
 func (d ReplicaDir) Join(ctx context.Context, past ReplicaDir, oldest []byte, room ReplicaRoom) error {
 	own := d.Earlier()
@@ -48,9 +48,10 @@ func (d ReplicaDir) Join(ctx context.Context, past ReplicaDir, oldest []byte, ro
 			if joined = len(chain) > 0 && bytes.Equal(chain[0].Note, oldest); !joined {
 				return nil
 			}
-			// The strays of an interrupted join are in the way. Any other may be the state of a round that is about to commit.
-			ofRound := func(dir string) bool { return !strings.HasPrefix(filepath.Base(dir), "-") }
-			if err := removeEach(slices.DeleteFunc(stray, ofRound)); err != nil {
+			// The strays of an interrupted join are in the way. Any other may be the state of a sync that is about to
+			// commit.
+			ofSync := func(dir string) bool { return !strings.HasPrefix(filepath.Base(dir), "-") }
+			if err := removeEach(slices.DeleteFunc(stray, ofSync)); err != nil {
 				return err
 			}
 			return linkBefore(chain[0], older)
@@ -62,7 +63,7 @@ func (d ReplicaDir) Join(ctx context.Context, past ReplicaDir, oldest []byte, ro
 	return err
 }
 
-// advance makes a detached tree equal to an earlier state of a copy, by a round that saves what it replaces.
+// advance makes a detached tree equal to an earlier state of a copy, by a sync that saves what it replaces.
 func (d ReplicaDir) advance(ctx context.Context, to ReplicaDir, note []byte, room ReplicaRoom) (err error) {
 	present, err := d.Recover()
 	if err != nil || bytes.Equal(present, note) {
@@ -78,7 +79,7 @@ func (d ReplicaDir) advance(ctx context.Context, to ReplicaDir, note []byte, roo
 	}
 	sending, receiving := net.Pipe()
 	sent := make(chan error, 1)
-	go func() { // ends with the round
+	go func() { // ends with the sync
 		defer sending.Close()
 		_, err := Send(ctx, sending, source, SendOptions{Source: joinDir, Note: note})
 		sent <- err
@@ -88,7 +89,7 @@ func (d ReplicaDir) advance(ctx context.Context, to ReplicaDir, note []byte, roo
 	return errors.Join(err, receiving.Close(), <-sent)
 }
 
-// numberLast gives the last state of a detached tree a number in place of its name, so that a round can add one.
+// numberLast gives the last state of a detached tree a number in place of its name, so that a sync can add one.
 func (d ReplicaDir) numberLast() error {
 	return d.withChain(true, func(chain []Earlier, _ []string) error {
 		last := len(chain) - 1

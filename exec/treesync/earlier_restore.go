@@ -16,8 +16,8 @@ import (
 // (earlier.go). This file builds such a state as a complete tree, from the copy's present files and the differences that
 // lead back to it.
 //
-// Rounds go on meanwhile. The first pass copies what the state shares with the copy, and may read anything where a round
-// writes. But a round saves what it will change before it writes, so the states that exist after that pass cover all such
+// Syncs go on meanwhile. The first pass copies what the state shares with the copy, and may read anything where a sync
+// writes. But a sync saves what it will change before it writes, so the states that exist after that pass cover all such
 // places. The second pass lays them over the tree, and does not read the copy.
 
 // RestoreOptions are the options of [ReplicaDir.Restore].
@@ -30,8 +30,9 @@ type RestoreOptions struct {
 	Take bool
 }
 
-// Restore builds the earlier state with a note in the empty directory to, and syncs it. The copy itself is not changed.
-// Rounds that keep their states may run meanwhile, and so may [ReplicaDir.Thin]. If the state is deleted, Restore fails.
+// Restore builds the earlier state with a note in the empty directory to, and flushes it to disk. The copy itself is
+// not changed. Syncs that keep their states may run meanwhile, and so may [ReplicaDir.Thin]. If the state is deleted,
+// Restore fails.
 func (d ReplicaDir) Restore(ctx context.Context, note []byte, to string, o RestoreOptions) error {
 	if err := d.withCopier(to, o.Room, func(c *copier) error { return d.copyShared(ctx, note, c) }); err != nil {
 		return err

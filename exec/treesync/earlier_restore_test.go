@@ -60,7 +60,7 @@ func restoreBeside(t *testing.T, dir, note string, overlap bool, when func() boo
 	return to, err
 }
 
-func TestRestore_IsExactWhileRoundsAndMergesGoOn(t *testing.T) {
+func TestRestore_IsExactWhileSyncsAndMergesGoOn(t *testing.T) {
 	needs.Slow(t)
 	t.Parallel()
 	for seed := range uint64(4) {
@@ -69,14 +69,14 @@ func TestRestore_IsExactWhileRoundsAndMergesGoOn(t *testing.T) {
 			p := newPair(t, disk(t, []string{"ext4", "xfs"}[seed%2]))
 			p.receive.Keep = keeping(true)
 			r, steps := rand.New(rand.NewPCG(seed, 4)), rand.New(rand.NewPCG(seed, 5))
-			p.round(t, "wanted")
-			want, rounds := treetest.Describe(t, p.to), 0
-			round := func() {
+			p.sync(t, "wanted")
+			want, syncs := treetest.Describe(t, p.to), 0
+			syncChanges := func() {
 				for range 15 {
 					change(r, p.from)
 				}
-				rounds++
-				p.round(t, fmt.Sprint("round ", rounds))
+				syncs++
+				p.sync(t, fmt.Sprint("sync ", syncs))
 				// This fails if the restore is just opening the states.
 				_ = treesync.ReplicaDir(p.to).Thin(t.Context(), func(chain []treesync.Earlier) (notes [][]byte) {
 					for _, e := range chain[1:] {
@@ -87,11 +87,11 @@ func TestRestore_IsExactWhileRoundsAndMergesGoOn(t *testing.T) {
 					return notes
 				})
 			}
-			round()
-			to, err := restoreBeside(t, p.to, "wanted", seed%4 >= 2, func() bool { return steps.IntN(6) == 0 }, round)
+			syncChanges()
+			to, err := restoreBeside(t, p.to, "wanted", seed%4 >= 2, func() bool { return steps.IntN(6) == 0 }, syncChanges)
 			must(t, err)
-			if diff := want.Diff(treetest.Describe(t, to)); len(diff) > 0 || rounds < 2 {
-				t.Errorf("after %d rounds: %s", rounds, diff)
+			if diff := want.Diff(treetest.Describe(t, to)); len(diff) > 0 || syncs < 2 {
+				t.Errorf("after %d syncs: %s", syncs, diff)
 			}
 			treetest.Equal(t, p.from, p.to)
 		})
@@ -104,10 +104,10 @@ func TestRestore_FailsIfTheCopyChangesWithoutAState(t *testing.T) {
 		spoil func(*testing.T, *pair)
 		want  error
 	}{
-		"a round": {func(t *testing.T, p *pair) {
+		"a sync": {func(t *testing.T, p *pair) {
 			t.Helper()
 			p.receive.Keep = nil
-			p.round(t, "unsaved")
+			p.sync(t, "unsaved")
 		}, treesync.ErrNoState},
 		"a shorter file": {func(_ *testing.T, p *pair) { _ = os.Truncate(filepath.Join(p.to, "table"), 9) }, treesync.ErrRecordDamaged},
 		"another file":   {func(_ *testing.T, p *pair) { _ = os.Symlink("x", filepath.Join(p.to, "new")) }, treesync.ErrRecordDamaged},
@@ -116,9 +116,9 @@ func TestRestore_FailsIfTheCopyChangesWithoutAState(t *testing.T) {
 			t.Parallel()
 			p := &pair{from: t.TempDir(), to: filepath.Join(memory(t, "size=40m"), "to"), receive: treesync.ReceiveOptions{Reserve: -1, Keep: keeping(true)}}
 			writeAt(t, filepath.Join(p.from, "table"), 0, treetest.Bytes(1, 1<<20))
-			p.round(t, "wanted")
+			p.sync(t, "wanted")
 			writeAt(t, filepath.Join(p.from, "table"), 5, []byte("a row"))
-			p.round(t, "changed")
+			p.sync(t, "changed")
 			steps := 0
 			_, err := restoreBeside(t, p.to, "wanted", false, func() bool { steps++; return steps == 1 }, func() { c.spoil(t, p) })
 			if !errors.Is(err, c.want) {

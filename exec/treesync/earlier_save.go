@@ -13,7 +13,7 @@ import (
 	"skep/exec/fstree"
 )
 
-// An update (round) of a copy first collects its changes in a journal. Before the journal is applied, this file saves
+// A sync of a copy first collects its changes in a journal. Before the journal is applied, this file saves
 // the data that it will overwrite or remove, as an earlier state (earlier.go). A state is a directory with an index of
 // the changed paths, a pack file with the overwritten blocks, and a hard link to each removed file.
 
@@ -51,7 +51,7 @@ func newStateWriter(dir, name string, e Earlier, spend func(int64) error) (*stat
 // close deletes the pack unless an index refers to it.
 func (w *stateWriter) close(published bool) {
 	w.index.Close()
-	_ = w.pack.Close() // a sync reports failures
+	_ = w.pack.Close() // the flush to disk reports failures
 	if !published || w.packed == 0 {
 		_ = os.Remove(w.pack.Name()) // if this fails, it is deleted with its state
 	}
@@ -97,37 +97,37 @@ type saver struct {
 }
 
 // saveEarlier saves the present state of the copy before the journal j is applied, and returns the state's directory.
-// next is the note that the copy will have afterwards. It syncs nothing.
-func (r *Round) saveEarlier(ctx context.Context, j *journal, next []byte) (string, error) {
-	note, err := r.dir.Note()
+// next is the note that the copy will have afterwards. It flushes nothing to disk.
+func (s *Sync) saveEarlier(ctx context.Context, j *journal, next []byte) (string, error) {
+	note, err := s.dir.Note()
 	if err != nil {
 		return "", err
 	}
-	dir := r.dir.scratch(earlierDir)
+	dir := s.dir.scratch(earlierDir)
 	if err = os.Mkdir(dir, 0o700); err != nil {
 		return "", err
 	}
-	s := &saver{journal: j.Read(), buf: make([]byte, fstree.SpanSize), ahead: &Record{}}
-	if s.tree, err = fstree.OpenRoot(string(r.dir)); err != nil {
+	sv := &saver{journal: j.Read(), buf: make([]byte, fstree.SpanSize), ahead: &Record{}}
+	if sv.tree, err = fstree.OpenRoot(string(s.dir)); err != nil {
 		return "", err
 	}
-	defer s.tree.Close()
-	state := Earlier{Note: note, Next: next, Contents: r.Before, NextContents: r.After}
-	if s.stateWriter, err = newStateWriter(dir, indexFile, state, r.Room.Spend); err != nil {
+	defer sv.tree.Close()
+	state := Earlier{Note: note, Next: next, Contents: s.Before, NextContents: s.After}
+	if sv.stateWriter, err = newStateWriter(dir, indexFile, state, s.Room.Spend); err != nil {
 		return "", err
 	}
-	err = EachRecord(r.touched.Read().Next, func(old *Record) error { return errors.Join(context.Cause(ctx), s.save(old)) })
+	err = EachRecord(s.touched.Read().Next, func(old *Record) error { return errors.Join(context.Cause(ctx), sv.save(old)) })
 	if err == nil {
-		err = s.end()
+		err = sv.end()
 	}
-	s.close(err == nil)
+	sv.close(err == nil)
 	if err != nil {
 		return "", errors.Join(err, removeAll(dir))
 	}
-	return r.dir.addEarlier(dir)
+	return s.dir.addEarlier(dir)
 }
 
-// save saves one path of [Round.touched]. The record's kind says what the round does to the path: it creates it, updates
+// save saves one path of [Sync.touched]. The record's kind says what the sync does to the path: it creates it, updates
 // it in place, or removes it.
 func (s *saver) save(old *Record) error {
 	if old.Kind == KindCreate || old.Entry.Link != "" {
@@ -149,7 +149,7 @@ func (s *saver) save(old *Record) error {
 	if old.Kind == KindUpdate {
 		return s.saveOverwritten(node)
 	}
-	// A hard link preserves the file without copying it. The round removes this name and replaces all its
+	// A hard link preserves the file without copying it. The sync removes this name and replaces all its
 	// other names, so nothing writes to it any more.
 	whole := filepath.Join(s.dir, wholePrefix+rand.Text())
 	if node.LinkTo(whole) != nil {

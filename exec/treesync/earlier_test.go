@@ -46,8 +46,8 @@ func TestEarlier_StatesComeBackAfterRandomChangesAndMerges(t *testing.T) {
 			dir, states := treesync.ReplicaDir(p.to), map[string]treetest.Description{}
 			var want []string
 			for i := range 16 {
-				note := fmt.Sprint("round ", i)
-				p.round(t, note)
+				note := fmt.Sprint("sync ", i)
+				p.sync(t, note)
 				states[note] = treetest.Describe(t, p.to)
 				if len(want) > 3 {
 					gone := 1 + r.IntN(len(want)-1)
@@ -85,15 +85,15 @@ func TestEarlier_StatesComeBackAfterRandomChangesAndMerges(t *testing.T) {
 	}
 }
 
-func TestEarlier_ARoundWithoutRoomGoesOnUnlessTheStateIsNeeded(t *testing.T) {
+func TestEarlier_ASyncWithoutRoomGoesOnUnlessTheStateIsNeeded(t *testing.T) {
 	t.Parallel()
 	from := t.TempDir()
 	p := &pair{from: from, to: filepath.Join(memory(t, "size=40m"), "to"), receive: treesync.ReceiveOptions{Reserve: -1, Keep: keeping(true)}}
 	table := filepath.Join(from, "table")
 	writeAt(t, table, 0, treetest.Bytes(1, 24<<20))
-	p.round(t, "full")
+	p.sync(t, "full")
 	writeAt(t, table, 5, []byte("a row"))
-	p.round(t, "changed")
+	p.sync(t, "changed")
 	if states := treesync.ReplicaDir(p.to).Earlier(); len(states) != 1 {
 		t.Fatalf("a small change of a file that does not fit twice leaves %d states", len(states))
 	}
@@ -104,7 +104,7 @@ func TestEarlier_ARoundWithoutRoomGoesOnUnlessTheStateIsNeeded(t *testing.T) {
 	p.wantCopy(t, states)
 
 	p.receive.Keep = keeping(false)
-	p.round(t, "truncated")
+	p.sync(t, "truncated")
 	treetest.Equal(t, p.from, p.to)
 	if left := treesync.ReplicaDir(p.to).Earlier(); len(left) > 0 {
 		t.Errorf("%d states remain that cannot be restored", len(left))
@@ -122,18 +122,18 @@ func TestBase_FollowsItsCopyAndTakesTheStatesOver(t *testing.T) {
 			dir, states := treesync.ReplicaDir(p.to), map[string]treetest.Description{}
 			room := treesync.ReplicaRoom{Dir: p.from, Reserve: -1}
 			var want []string
-			rounds := func(count int) {
+			runSyncs := func(count int) {
 				for range count {
 					for range 25 {
 						change(r, p.from)
 					}
-					note := fmt.Sprint("round ", len(want))
-					p.round(t, note)
+					note := fmt.Sprint("sync ", len(want))
+					p.sync(t, note)
 					states[note] = treetest.Describe(t, p.to)
 					want = append(want, note)
 				}
 			}
-			rounds(3)
+			runSyncs(3)
 			cancelled, cancel := context.WithCancel(t.Context())
 			cancel()
 			if err := dir.BuildBase(cancelled, []byte(want[0]), room); !errors.Is(err, context.Canceled) {
@@ -145,13 +145,13 @@ func TestBase_FollowsItsCopyAndTakesTheStatesOver(t *testing.T) {
 			if err := dir.UpdateBase(t.Context(), room); !errors.Is(err, treesync.ErrNoBase) {
 				t.Fatalf("without a base: %v", err)
 			}
-			must(t, dir.BuildBase(t.Context(), []byte(want[0]), room)) // as if two rounds had overtaken it
+			must(t, dir.BuildBase(t.Context(), []byte(want[0]), room)) // as if two syncs had overtaken it
 			for _, count := range []int{2, 1, 1, 3} {
-				rounds(count)
+				runSyncs(count)
 				must(t, dir.UpdateBase(t.Context(), room))
 				treetest.Equal(t, p.to, string(dir.Base()))
 			}
-			rounds(1)
+			runSyncs(1)
 			must(t, dir.Detach(t.Context(), p.to+"-past", room))
 			for range 50 {
 				change(r, p.to) // as a home
@@ -172,25 +172,25 @@ func TestJoin_KeepsTheDetachedStatesAndCanBeRepeated(t *testing.T) {
 	dir, room := treesync.ReplicaDir(p.to), treesync.ReplicaRoom{Dir: p.from, Reserve: -1}
 	states := map[string]treetest.Description{}
 	var want []string
-	rounds := func(life int) {
+	runSyncs := func(life int) {
 		for i := range 3 {
 			for range 25 {
 				change(r, p.from)
 			}
-			note := fmt.Sprint("life ", life, ", round ", i)
-			p.round(t, note)
+			note := fmt.Sprint("life ", life, ", sync ", i)
+			p.sync(t, note)
 			states[note] = treetest.Describe(t, p.to)
 			want = append(want, note)
 		}
 	}
-	rounds(0)
+	runSyncs(0)
 	for life := 1; life <= 2; life++ { // the second past begins with joined states
 		detached := fmt.Sprint(p.to, "-past", life)
 		must(t, dir.BuildBase(ctx, []byte(want[len(want)-1]), room))
 		must(t, dir.Detach(ctx, detached, room))
 		must(t, dir.Delete())
 		past, ofPast := treesync.Detached(detached), slices.Clone(want)
-		rounds(life)
+		runSyncs(life)
 
 		// A join fails at its last step if the state is not the copy's oldest.
 		if err := dir.Join(ctx, past, dir.Earlier()[1].Note, room); !errors.Is(err, treesync.ErrNoState) {
@@ -201,7 +201,7 @@ func TestJoin_KeepsTheDetachedStatesAndCanBeRepeated(t *testing.T) {
 		}
 		must(t, dir.Thin(ctx, func(chain []treesync.Earlier) [][]byte { return [][]byte{chain[0].Note} }))
 		want = slices.Delete(want, len(ofPast), len(ofPast)+1)
-		uncommitted := filepath.Join(dir.State(), "earlier", "0000000000000099") // as of a round that is under way
+		uncommitted := filepath.Join(dir.State(), "earlier", "0000000000000099") // as of a sync that is under way
 		must(t, os.Mkdir(uncommitted, 0o700))
 		for range 2 {
 			must(t, dir.Join(ctx, past, dir.Earlier()[0].Note, room))

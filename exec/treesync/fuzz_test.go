@@ -63,7 +63,7 @@ func FuzzReceive(f *testing.F) {
 		var stream bytes.Buffer
 		p.wrap = func(c net.Conn) io.ReadWriter { return duplex{c, io.MultiWriter(&stream, c)} }
 		oldCopy(f, p.to, note != "")
-		p.round(f, note)
+		p.sync(f, note)
 		for _, swap := range [][2]string{
 			{"\xfe\x87\x05", "\xfc\x87\x05"}, // A symbolic link with a mode that none can be given.
 			{"", ""}, {"ee/f", "../f"}, {"ee/f", "h/ff"}, {"ee/f", "/e/f"}, {"\x04ee", "\x04.."}, {"\x04ee", "\x04ef"},

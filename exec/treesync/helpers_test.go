@@ -43,7 +43,7 @@ func newPair(tb testing.TB, dir string) *pair {
 	return p
 }
 
-// try makes a round, which is live if the note is empty.
+// try makes a sync, which is live if the note is empty.
 func (p *pair) try(ctx context.Context, note string) (result treesync.Result, sendErr, receiveErr error) {
 	near, far := net.Pipe()
 	received := make(chan error)
@@ -63,7 +63,7 @@ func (p *pair) try(ctx context.Context, note string) (result treesync.Result, se
 	return result, sendErr, <-received
 }
 
-func (p *pair) round(tb testing.TB, note string) treesync.Result {
+func (p *pair) sync(tb testing.TB, note string) treesync.Result {
 	tb.Helper()
 	result, sendErr, receiveErr := p.try(tb.Context(), note)
 	if sendErr != nil || receiveErr != nil {
@@ -89,7 +89,7 @@ func (p *pair) wantCopy(tb testing.TB, states map[string]treetest.Description) s
 	return string(note)
 }
 
-// memory mounts a tmpfs, whose sync waits for nobody else's writes.
+// memory mounts a tmpfs, whose flush waits for nobody else's writes.
 func memory(tb testing.TB, options string) string {
 	tb.Helper()
 	needs.Root(tb)

@@ -27,7 +27,7 @@ type hello struct {
 	Live           bool
 	Note           []byte
 	Key            [KeySize]byte
-	// State is the snapshot that the round sends, if it is of a mirror.
+	// State is the snapshot that the sync sends, if it is of a mirror.
 	State state `json:",omitzero"`
 }
 
@@ -116,7 +116,7 @@ func (l *link) readJSON(kind Kind, value any) error {
 	return err
 }
 
-// close ends a round that has had this outcome, and returns the error that explains it best.
+// close ends a sync that has had this outcome, and returns the error that explains it best.
 // If another goroutine writes, quiet waits for its end.
 func (l *link) close(ctx context.Context, err error, quiet func()) error {
 	defer l.cancel()

@@ -13,8 +13,8 @@ import (
 // Mirror is a second directory on the same machine, which [Snapshot] brings to one instant of a tree. Transfers read it
 // through a [View]. What it remembers between snapshots only saves work.
 //
-// A file of the mirror keeps its inode and ctime unless it has changed. The mirror is not synced, so it is valid only
-// until the machine stops. Only Interrupt, Health and Work may be called during another call.
+// A file of the mirror keeps its inode and ctime unless it has changed. The mirror is not flushed to disk, so it is
+// valid only until the machine stops. Only Interrupt, Health and Work may be called during another call.
 type Mirror struct {
 	dir  string
 	copy ReplicaDir
@@ -37,7 +37,7 @@ type Mirror struct {
 	work   atomic.Int64
 }
 
-// state names a snapshot. A receiver remembers it, so that the next round can send what has changed since.
+// state names a snapshot. A receiver remembers it, so that the next sync can send what has changed since.
 type state struct {
 	// Mirror is random for each [Mirror].
 	Mirror string

@@ -134,7 +134,7 @@ func (c *fileCopy) putUnreported(span fstree.Span) error {
 }
 
 func (c *fileCopy) put(span fstree.Span) error {
-	if err := c.pass.round.Room.Spend(int64(len(span.Data))); err != nil {
+	if err := c.pass.sync.Room.Spend(int64(len(span.Data))); err != nil {
 		return err
 	}
 	c.pass.mirror.views.beforeWrite(c.to, span.Offset, span.Offset+span.Length)

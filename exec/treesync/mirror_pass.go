@@ -8,7 +8,7 @@ import (
 	"skep/exec/fstree"
 )
 
-// pass is one update of a mirror. It uses the plan and the applier of a round, and reads the files directly.
+// pass is one update of a mirror. It uses the plan and the applier of a sync, and reads the files directly.
 type pass struct {
 	mirror *Mirror
 	// live says that the writers run.
@@ -20,7 +20,7 @@ type pass struct {
 	placeholders int64
 
 	source       *fstree.Root
-	round        *Round
+	sync         *Sync
 	applier      *Applier
 	ours, theirs []byte
 }
@@ -53,20 +53,20 @@ func (m *Mirror) pass(ctx context.Context, live bool, copied func(error) error) 
 		return awaitTick(m.copy.scratch(""))
 	}
 	m.large.forgetUnseen(p.began)
-	if err = p.round.Remember(); err != nil {
+	if err = p.sync.Remember(); err != nil {
 		return err
 	}
-	return m.scope.walked(p.round)
+	return m.scope.walked(p.sync)
 }
 
 func (p *pass) close() {
-	if p.round != nil {
-		p.round.Close()
+	if p.sync != nil {
+		p.sync.Close()
 	}
 	if p.source != nil {
 		p.source.Close()
 	}
-	p.round, p.source = nil, nil
+	p.sync, p.source = nil, nil
 }
 
 func (p *pass) plan(ctx context.Context) (err error) {
@@ -84,11 +84,11 @@ func (p *pass) plan(ctx context.Context) (err error) {
 	if p.only = m.scope.next(m.dir, p.live); p.only != nil {
 		m.large.addDoubted(p.only)
 	}
-	if p.round, err = m.copy.Begin(ReplicaOptions{Source: identity, Live: p.live, Reserve: m.partial.reserve(m.dir), Only: p.only, Review: p.review}); err != nil {
+	if p.sync, err = m.copy.Begin(ReplicaOptions{Source: identity, Live: p.live, Reserve: m.partial.reserve(m.dir), Only: p.only, Review: p.review}); err != nil {
 		return err
 	}
 	walker := p.source.WalkOnly(p.only)
-	return p.round.Plan(ctx, func() (*Record, error) {
+	return p.sync.Plan(ctx, func() (*Record, error) {
 		e, err := walker.Next()
 		return &Record{Entry: e}, err
 	})
@@ -134,10 +134,10 @@ func (p *pass) apply(ctx context.Context) (err error) {
 	if m.reflink {
 		times = 0
 	}
-	if p.round.Growth > littleData {
-		p.round.Room.Reserve = 0 // the usual one
+	if p.sync.Growth > littleData {
+		p.sync.Room.Reserve = 0 // the usual one
 	}
-	if err = p.round.checkRoom(times, p.placeholders); err != nil {
+	if err = p.sync.checkRoom(times, p.placeholders); err != nil {
 		return err
 	}
 	if p.applier, err = NewApplier(string(m.copy), Hasher{}); err != nil {
@@ -146,7 +146,7 @@ func (p *pass) apply(ctx context.Context) (err error) {
 	defer p.applier.Close()
 	p.applier.Before = m.views.beforeStep
 	fetch := func(step *Record, to Sink) (*Record, error) { return p.fetch(ctx, step, to) }
-	return p.round.Apply(ctx, fetch, p.applier)
+	return p.sync.Apply(ctx, fetch, p.applier)
 }
 
 func (p *pass) fetch(ctx context.Context, step *Record, to Sink) (*Record, error) {

@@ -72,8 +72,8 @@ func (s *scope) passes(e *fstree.Entry) {
 	}
 }
 
-// walked is called when the round of a walk has been applied.
-func (s *scope) walked(r *Round) error {
+// walked is called when the sync of a walk has been applied.
+func (s *scope) walked(r *Sync) error {
 	if s.watch == nil {
 		return nil
 	}

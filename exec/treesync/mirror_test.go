@@ -70,7 +70,7 @@ func (s *standby) sendTo(dir string, v *treesync.View) {
 	defer v.Close()
 	p := *s.pair
 	p.to, p.send.View = dir, v
-	p.round(s.t, "instant")
+	p.sync(s.t, "instant")
 }
 
 func (s *standby) refresh(last func()) {
@@ -94,7 +94,7 @@ func bytesRead(t *testing.T, work func()) int64 {
 	return count() - before
 }
 
-func TestRound_ReadsOnlyWhatWasWritten(t *testing.T) {
+func TestSync_ReadsOnlyWhatWasWritten(t *testing.T) {
 	needs.Slow(t)
 	s := newStandby(t, treetest.Traced(t))
 	w := s.database("database")
@@ -105,22 +105,22 @@ func TestRound_ReadsOnlyWhatWasWritten(t *testing.T) {
 	ofMove := func(last func()) {
 		last()
 		s.send.Mirror = s.mirror
-		s.round(t, "move")
+		s.sync(t, "move")
 		s.send.Mirror = nil
 	}
 	for _, way := range treetest.Ways()[:4] {
-		for _, round := range []func(func()){viaView, ofMove} {
+		for _, syncAfter := range []func(func()){viaView, ofMove} {
 			// Other programs on the machine can overflow the kernel's buffer, which costs one comparison.
 			read := int64(databaseSize)
 			for try := 0; try < 4 && read >= databaseSize; try++ {
 				must(t, way.Change(w, 3*treetest.Page))
 				s.refresh(nil)
 				must(t, way.Change(w, 5*treetest.Page))
-				read = bytesRead(t, func() { round(func() { must(t, way.Change(w, 7*treetest.Page)) }) })
+				read = bytesRead(t, func() { syncAfter(func() { must(t, way.Change(w, 7*treetest.Page)) }) })
 				treetest.Equal(t, s.from, s.to)
 			}
 			if read >= databaseSize {
-				t.Errorf("after two pages by %s, a round has read %d bytes", way.Name, read)
+				t.Errorf("after two pages by %s, a sync has read %d bytes", way.Name, read)
 			}
 		}
 	}
@@ -151,11 +151,11 @@ func TestSnapshot_IsOfOneInstantUnderEveryKindOfWrite(t *testing.T) {
 	}
 	defer writers.Wait()
 	defer stop.Store(true)
-	rounds := 10
+	syncs := 10
 	if needs.Short() {
-		rounds = 4
+		syncs = 4
 	}
-	for i := range rounds {
+	for i := range syncs {
 		if i%4 == 3 {
 			s.mirror.AuditAll()
 		}
@@ -196,7 +196,7 @@ func TestAudit_FindsAWriteThatWasNotReported(t *testing.T) {
 	s.refresh(func() { must(t, w.Write(1<<20)) })
 }
 
-func TestRound_MendsACopyThatHasChanged(t *testing.T) {
+func TestSync_MendsACopyThatHasChanged(t *testing.T) {
 	t.Parallel()
 	s := newStandby(t, treetest.Traced(t))
 	w := s.database("database")
@@ -227,7 +227,7 @@ func TestRound_MendsACopyThatHasChanged(t *testing.T) {
 	s.refresh(nil)
 }
 
-func TestRound_ReachesACopyThatHasMissedSnapshots(t *testing.T) {
+func TestSync_ReachesACopyThatHasMissedSnapshots(t *testing.T) {
 	needs.Slow(t)
 	t.Parallel()
 	s := newStandby(t, treetest.Traced(t))

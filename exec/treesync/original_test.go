@@ -8,7 +8,7 @@ import (
 	"skep/exec/treesync/treetest"
 )
 
-func TestSend_ARoundFromTheOriginalSkipsWhatItsMirrorHasSent(t *testing.T) {
+func TestSend_ASyncFromTheOriginalSkipsWhatItsMirrorHasSent(t *testing.T) {
 	t.Parallel()
 	const cold = 8 << 20
 	p := newStandby(t, disk(t, "ext4"))
@@ -21,9 +21,9 @@ func TestSend_ARoundFromTheOriginalSkipsWhatItsMirrorHasSent(t *testing.T) {
 	writeAt(t, filepath.Join(original, "hot"), 0, []byte("after!"))
 	var compared int64
 	p.send.Progress = func(_, total int64) { compared = total }
-	p.round(t, "move")
+	p.sync(t, "move")
 	if compared >= cold {
-		t.Errorf("the last round has compared %d bytes", compared)
+		t.Errorf("the last sync has compared %d bytes", compared)
 	}
 	p.wantCopy(t, map[string]treetest.Description{"move": treetest.Describe(t, original)})
 }

@@ -34,7 +34,7 @@ func buffers() chan []byte {
 
 // inflow reads ahead in a goroutine, so that a read can be cancelled.
 type inflow struct {
-	life       context.Context //nolint:containedctx // of the round, which it does not outlive
+	life       context.Context //nolint:containedctx // of the sync, which it does not outlive
 	full, free chan []byte
 	alarm      chan error
 	// err is set before full is closed.
@@ -93,7 +93,7 @@ func (in *inflow) Read(p []byte) (int, error) {
 
 // outflow writes in a goroutine, at a limited rate.
 type outflow struct {
-	life       context.Context //nolint:containedctx // of the round, which it does not outlive
+	life       context.Context //nolint:containedctx // of the sync, which it does not outlive
 	full, free chan []byte
 	// stopped is closed once all is written after finish, or once err is set.
 	stopped chan struct{}

@@ -99,7 +99,7 @@ func edit(r *rand.Rand, path string) {
 // settle waits until the stamps of all that was written so far can be trusted.
 func settle() { <-time.After(fstree.Margin + 20*time.Millisecond) }
 
-func TestRounds_FollowRandomChanges(t *testing.T) {
+func TestSyncs_FollowRandomChanges(t *testing.T) {
 	needs.Slow(t)
 	t.Parallel()
 	for _, kind := range []string{"ext4", "xfs"} {
@@ -125,11 +125,11 @@ func followChanges(t *testing.T, p *pair, seed uint64) {
 	r := rand.New(rand.NewPCG(seed, 1))
 	standby := &pair{from: p.from + "-mirror", to: p.to + "-standby"}
 	for i := range 8 {
-		note := fmt.Sprint("round ", i)
+		note := fmt.Sprint("sync ", i)
 		if i < 3 {
 			note = ""
 		}
-		p.round(t, note)
+		p.sync(t, note)
 		treetest.Equal(t, p.from, p.to)
 		_, err := snapshotOnce(t, p.from, standby.from, func(context.Context) (func(), error) {
 			for range r.IntN(8) {
@@ -138,7 +138,7 @@ func followChanges(t *testing.T, p *pair, seed uint64) {
 			return func() {}, nil
 		}, time.Minute)
 		must(t, err)
-		standby.round(t, "instant")
+		standby.sync(t, "instant")
 		treetest.Equal(t, p.from, standby.to)
 		for range r.IntN(12) {
 			change(r, p.from)
@@ -146,7 +146,7 @@ func followChanges(t *testing.T, p *pair, seed uint64) {
 	}
 }
 
-func TestLiveRounds_BearAWriterAndConverge(t *testing.T) {
+func TestLiveSyncs_BearAWriterAndConverge(t *testing.T) {
 	t.Parallel()
 	p := newPair(t, disk(t, "ext4"))
 	stop, stopped := make(chan struct{}), make(chan struct{})
@@ -166,7 +166,7 @@ func TestLiveRounds_BearAWriterAndConverge(t *testing.T) {
 	})
 	defer halt()
 	for range 15 {
-		p.round(t, "")
+		p.sync(t, "")
 	}
 	mirror := p.from + "-mirror"
 	_, err := snapshotOnce(t, p.from, mirror, func(context.Context) (func(), error) {
@@ -174,7 +174,7 @@ func TestLiveRounds_BearAWriterAndConverge(t *testing.T) {
 		return func() {}, nil
 	}, time.Minute)
 	must(t, err)
-	p.round(t, "final")
+	p.sync(t, "final")
 	treetest.Equal(t, p.from, p.to)
 	treetest.Equal(t, p.from, mirror)
 }

@@ -15,12 +15,12 @@ import (
 type ReceiveOptions struct {
 	// Reserve is the room that must stay free. 0 means the reserve that Room leaves; negative, none.
 	Reserve int64
-	// Accept, if set, sees the sender's note, which is empty in a live round, before anything is
+	// Accept, if set, sees the sender's note, which is empty in a live sync, before anything is
 	// changed. It may refuse.
 	Accept func(note []byte) error
 	// Keep is that of [ReplicaOptions].
 	Keep *Keeping
-	// Dry ends the round after its plan has been checked for room. It changes nothing,
+	// Dry ends the sync after its plan has been checked for room. It changes nothing,
 	// so the sender may be live although the copy is whole.
 	Dry bool
 	// Progress is as for Send.
@@ -36,8 +36,8 @@ func Receive(ctx context.Context, conn io.ReadWriter, dir string, o ReceiveOptio
 	result, err := r.run(work, o)
 	stop()
 	err = r.close(ctx, err, r.asking.Wait)
-	if r.round != nil {
-		r.round.Close()
+	if r.sync != nil {
+		r.sync.Close()
 	}
 	return result, err
 }
@@ -48,7 +48,7 @@ type receiver struct {
 	dir    string
 	hello  hello
 	whole  bool
-	round  *Round
+	sync   *Sync
 	hasher Hasher
 	asking sync.WaitGroup
 	meter  meter
@@ -70,8 +70,8 @@ func (r *receiver) run(ctx context.Context, o ReceiveOptions) (Result, error) {
 	}
 	r.asking.Wait()
 	r.meter.finish()
-	result := Result{Totals: r.round.Totals, Note: r.hello.Note, Sent: r.sent}
-	_ = r.sendJSON(KindEnd, result) // The round has committed, whether or not the sender hears of it.
+	result := Result{Totals: r.sync.Totals, Note: r.hello.Note, Sent: r.sent}
+	_ = r.sendJSON(KindEnd, result) // The sync has committed, whether or not the sender hears of it.
 	return result, nil
 }
 
@@ -105,23 +105,23 @@ func (r *receiver) greet(o ReceiveOptions) error {
 }
 
 func (r *receiver) plan(ctx context.Context, o ReceiveOptions) (err error) {
-	r.round, err = ReplicaDir(r.dir).Begin(ReplicaOptions{Source: r.hello.Source, Live: r.hello.Live, Reserve: o.Reserve, Keep: o.Keep, state: r.hello.State})
+	r.sync, err = ReplicaDir(r.dir).Begin(ReplicaOptions{Source: r.hello.Source, Live: r.hello.Live, Reserve: o.Reserve, Keep: o.Keep, state: r.hello.State})
 	if err != nil {
 		return err
 	}
-	if err = r.round.Plan(ctx, r.listed); err != nil {
+	if err = r.sync.Plan(ctx, r.listed); err != nil {
 		return err
 	}
 	times := int64(1)
 	if r.whole {
 		times++ // New data is in the journal too.
 	}
-	if err = r.round.CheckRoom(times); err != nil {
+	if err = r.sync.CheckRoom(times); err != nil {
 		return err
 	}
-	r.meter.total = r.round.Work
+	r.meter.total = r.sync.Work
 	r.meter.add(0)
-	return r.send(&Record{Kind: KindPlanned, Length: r.round.Work})
+	return r.send(&Record{Kind: KindPlanned, Length: r.sync.Work})
 }
 
 func (r *receiver) listed() (*Record, error) {
@@ -144,14 +144,14 @@ func (r *receiver) transfer(ctx context.Context) error {
 	}
 	r.hasher = hasher
 	r.asking.Go(func() {
-		if askErr := ask(ctx, r.link, r.dir, r.round.Steps(), hasher); askErr != nil && ctx.Err() == nil {
+		if askErr := ask(ctx, r.link, r.dir, r.sync.Steps(), hasher); askErr != nil && ctx.Err() == nil {
 			r.in.interrupt(askErr)
 		}
 	})
 	if r.whole {
-		return r.round.Journaled(ctx, r.fetch, r.hello.Key, r.hello.Note)
+		return r.sync.Journaled(ctx, r.fetch, r.hello.Key, r.hello.Note)
 	}
-	return r.round.InPlace(ctx, r.fetch, hasher, r.hello.Note)
+	return r.sync.InPlace(ctx, r.fetch, hasher, r.hello.Note)
 }
 
 // fetch reads the answer for a step. The sender has no say in which path that is.

@@ -22,7 +22,7 @@ type Kind byte
 const (
 	// KindHeader begins a stream, with Data.
 	KindHeader Kind = 1
-	// KindEnd ends a stream or a part of it. At the end of a round it has Data.
+	// KindEnd ends a stream or a part of it. At the end of a sync it has Data.
 	KindEnd Kind = 2
 	// KindFail ends a connection, with a message in Data. Flag says that room was lacking.
 	KindFail Kind = 3

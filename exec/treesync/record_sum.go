@@ -14,7 +14,7 @@ const (
 )
 
 // Hasher makes the sums by which blocks are compared and verified. A sum is a GMAC, which is
-// several times as fast as SHA-256. The key is random for each round, and those who write the files
+// several times as fast as SHA-256. The key is random for each sync, and those who write the files
 // see neither it nor a sum, so they cannot make two blocks with one sum.
 type Hasher struct{ gcm cipher.AEAD }
 

@@ -10,30 +10,30 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// InPlace carries out the plan on a copy that is not whole, and syncs. With a note it is whole then.
-func (r *Round) InPlace(ctx context.Context, fetch Fetch, hasher Hasher, note []byte) error {
-	applier, err := NewApplier(string(r.dir), hasher)
+// InPlace carries out the plan on a copy that is not whole, and flushes it to disk. With a note it is whole then.
+func (s *Sync) InPlace(ctx context.Context, fetch Fetch, hasher Hasher, note []byte) error {
+	applier, err := NewApplier(string(s.dir), hasher)
 	if err != nil {
 		return err
 	}
 	defer applier.Close()
 	// After a power cut, a file can have new data and its old stamp.
-	if err = r.dir.drop(manifestFile); err != nil {
+	if err = s.dir.drop(manifestFile); err != nil {
 		return err
 	}
-	if err = r.Apply(ctx, fetch, applier); err != nil {
+	if err = s.Apply(ctx, fetch, applier); err != nil {
 		return err
 	}
-	if err = r.seal(); err != nil {
+	if err = s.seal(); err != nil {
 		return err
 	}
-	return r.dir.publish(applier.tree, note)
+	return s.dir.publish(applier.tree, note)
 }
 
-// Apply carries out the plan, and syncs nothing.
-func (r *Round) Apply(ctx context.Context, fetch Fetch, applier *Applier) error {
-	applier.Live = r.Live
-	if err := r.execute(ctx, fetch, guarded{applier, &r.Room}); err != nil {
+// Apply carries out the plan, and flushes nothing to disk.
+func (s *Sync) Apply(ctx context.Context, fetch Fetch, applier *Applier) error {
+	applier.Live = s.Live
+	if err := s.execute(ctx, fetch, guarded{applier, &s.Room}); err != nil {
 		return err
 	}
 	return applier.Finish()
@@ -54,47 +54,47 @@ func (g guarded) Put(r *Record) error {
 }
 
 // Journaled carries out the plan on a whole copy. The changes and the note commit together, by the
-// rename of a synced journal. From then on ctx does not stop it.
-func (r *Round) Journaled(ctx context.Context, fetch Fetch, key [KeySize]byte, note []byte) error {
+// rename of a flushed journal. From then on ctx does not stop it.
+func (s *Sync) Journaled(ctx context.Context, fetch Fetch, key [KeySize]byte, note []byte) error {
 	hasher, err := NewHasher(key)
 	if err != nil {
 		return err
 	}
-	j, err := r.newJournal(journalHeader{journalVersion, key, note}, hasher)
+	j, err := s.newJournal(journalHeader{journalVersion, key, note}, hasher)
 	if err != nil {
 		return err
 	}
-	if err = r.execute(ctx, fetch, j); err != nil {
+	if err = s.execute(ctx, fetch, j); err != nil {
 		return err
 	}
 	if err = j.End(); err != nil {
 		return err
 	}
 	// Each block can need new room: it may fill a hole, or the file system may copy on write.
-	anywhere := ReplicaRoom{Dir: r.Room.Dir, Reserve: -1, GiveWay: r.Room.GiveWay}
+	anywhere := ReplicaRoom{Dir: s.Room.Dir, Reserve: -1, GiveWay: s.Room.GiveWay}
 	fits := func() error {
-		return errors.Join(context.Cause(ctx), r.CheckRoom(1), anywhere.Check(j.bytes+r.Created*entryCost))
+		return errors.Join(context.Cause(ctx), s.CheckRoom(1), anywhere.Check(j.bytes+s.Created*entryCost))
 	}
-	if err = r.keep(ctx, j, note, fits); err != nil {
+	if err = s.keep(ctx, j, note, fits); err != nil {
 		return err
 	}
-	if err = r.dir.promote(journalFile); err != nil {
+	if err = s.dir.promote(journalFile); err != nil {
 		return err
 	}
-	return r.dir.replay(r.seal)
+	return s.dir.replay(s.seal)
 }
 
-// keep saves the state that a journal replaces, if the round is to, and syncs both. It fails unless the
+// keep saves the state that a journal replaces, if the sync is to keep it, and flushes both to disk. It fails unless the
 // journal fits afterwards.
-func (r *Round) keep(ctx context.Context, j *journal, note []byte, fits func() error) error {
-	if r.Keep == nil {
+func (s *Sync) keep(ctx context.Context, j *journal, note []byte, fits func() error) error {
+	if s.Keep == nil {
 		return errors.Join(j.Sync(), fits())
 	}
-	needed, err := r.Keep.Needed(r.Before, r.After)
+	needed, err := s.Keep.Needed(s.Before, s.After)
 	if err != nil {
 		return err
 	}
-	saved, err := r.saveEarlier(ctx, j, note)
+	saved, err := s.saveEarlier(ctx, j, note)
 	if err == nil {
 		// One wait for the disk serves both, so the pause of a move has no more of them.
 		if err = errors.Join(fits(), j.trial.Sync()); err == nil {
@@ -106,20 +106,20 @@ func (r *Round) keep(ctx context.Context, j *journal, note []byte, fits func() e
 		return fmt.Errorf("save the copy's state before this sync: %w", err)
 	}
 	// A copy that is up to date matters more than its past. Without this state the older ones are of no use.
-	return errors.Join(r.dir.forgetEarlier(), j.Sync(), fits())
+	return errors.Join(s.dir.forgetEarlier(), j.Sync(), fits())
 }
 
-// Remember replaces the manifest after Apply, and syncs nothing. That is right only if Source
+// Remember replaces the manifest after Apply, and flushes nothing to disk. That is right only if Source
 // changes with every start of the machine. It returns once a further change to any file of the copy
 // would give it a new stamp.
-func (r *Round) Remember() error {
-	if err := r.seal(); err != nil {
+func (s *Sync) Remember() error {
+	if err := s.seal(); err != nil {
 		return err
 	}
-	if err := awaitTick(r.dir.scratch("")); err != nil {
+	if err := awaitTick(s.dir.scratch("")); err != nil {
 		return err
 	}
-	return r.dir.promote(manifestFile)
+	return s.dir.promote(manifestFile)
 }
 
 // awaitTick touches a directory until the clock of its file system has moved.

@@ -29,8 +29,8 @@ type journal struct {
 	bytes int64
 }
 
-func (r *Round) newJournal(header journalHeader, hasher Hasher) (*journal, error) {
-	file, err := r.create(journalFile)
+func (s *Sync) newJournal(header journalHeader, hasher Hasher) (*journal, error) {
+	file, err := s.create(journalFile)
 	if err != nil {
 		return nil, err
 	}
@@ -38,11 +38,11 @@ func (r *Round) newJournal(header journalHeader, hasher Hasher) (*journal, error
 	if err != nil {
 		return nil, err
 	}
-	trial, err := fstree.OpenRoot(r.dir.scratch(""))
+	trial, err := fstree.OpenRoot(s.dir.scratch(""))
 	if err != nil {
 		return nil, err
 	}
-	r.closers = append(r.closers, trial.Close)
+	s.closers = append(s.closers, trial.Close)
 	return &journal{RecordFile: file, hasher: hasher, trial: trial}, file.Put(&Record{Kind: KindHeader, Data: data})
 }
 
@@ -89,7 +89,7 @@ func readJournal(file *os.File) (header journalHeader, rest *RecordReader, err e
 	return header, rest, err
 }
 
-// replay applies the journal, if there is one. It calls seal, if that is set, before the sync.
+// replay applies the journal, if there is one. It calls seal, if that is set, before it flushes the data to disk.
 func (d ReplicaDir) replay(seal func() error) error {
 	file, err := os.Open(d.file(journalFile))
 	if err != nil {
@@ -102,7 +102,7 @@ func (d ReplicaDir) replay(seal func() error) error {
 	}
 	err = d.applyJournal(file, seal)
 	if errors.Is(err, ErrRecordDamaged) {
-		// Nobody knows what the data is now. The next round compares all of it.
+		// Nobody knows what the data is now. The next sync compares all of it.
 		if dropErr := d.drop(noteFile); dropErr != nil {
 			return errors.Join(err, dropErr)
 		}

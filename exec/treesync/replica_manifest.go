@@ -13,22 +13,22 @@ import (
 // manifestFormat begins the header of a manifest, before the identity of the source.
 const manifestFormat = "1 "
 
-// manifest reads the stamps of the last round. It only saves work, so one that is missing,
+// manifest reads the stamps of the last sync. It only saves work, so one that is missing,
 // damaged or of another source knows nothing.
 type manifest struct {
 	file   *os.File
 	reader *RecordReader
 	next   *Record
-	// state is the snapshot that the last round has brought, if it came from a mirror.
+	// state is the snapshot that the last sync has brought, if it came from a mirror.
 	state state
 }
 
-func (r *Round) openManifest() *manifest {
-	if r.Only != nil {
+func (s *Sync) openManifest() *manifest {
+	if s.Only != nil {
 		return &manifest{}
 	}
-	m := r.dir.openManifest(r.Source)
-	r.closers = append(r.closers, m.close)
+	m := s.dir.openManifest(s.Source)
+	s.closers = append(s.closers, m.close)
 	return m
 }
 
@@ -70,33 +70,33 @@ func (m *manifest) find(path string) *Record {
 }
 
 // seal walks the copy beside the entries that it should have now, and writes the next manifest
-// into the scratch directory. Unless the round is live, any difference is an error.
-func (r *Round) seal() error {
-	tree, err := fstree.OpenRoot(string(r.dir))
+// into the scratch directory. Unless the sync is live, any difference is an error.
+func (s *Sync) seal() error {
+	tree, err := fstree.OpenRoot(string(s.dir))
 	if err != nil {
 		return err
 	}
 	defer tree.Close()
-	out, err := r.create(manifestFile)
+	out, err := s.create(manifestFile)
 	if err != nil {
 		return err
 	}
-	brought, err := json.Marshal(r.state)
+	brought, err := json.Marshal(s.state)
 	if err != nil {
 		return err
 	}
-	if err = out.Put(&Record{Kind: KindHeader, Sum: brought, Data: []byte(manifestFormat + r.Source)}); err != nil {
+	if err = out.Put(&Record{Kind: KindHeader, Sum: brought, Data: []byte(manifestFormat + s.Source)}); err != nil {
 		return err
 	}
-	s := &sealer{walker: tree.Walk(), out: out, live: r.Live, ofMirror: r.state != state{}}
-	if err = s.advance(); err != nil {
+	sl := &sealer{walker: tree.Walk(), out: out, live: s.Live, ofMirror: s.state != state{}}
+	if err = sl.advance(); err != nil {
 		return err
 	}
-	if err = EachRecord(r.done.Read().Next, s.add); err != nil {
+	if err = EachRecord(s.done.Read().Next, sl.add); err != nil {
 		return err
 	}
-	if s.local != nil && !r.Live {
-		return differs(s.local.Path)
+	if sl.local != nil && !s.Live {
+		return differs(sl.local.Path)
 	}
 	return out.End()
 }
@@ -106,7 +106,7 @@ type sealer struct {
 	local  *fstree.Entry
 	out    Sink
 	live   bool
-	// ofMirror says that the next round may send only the changes of a file, whose copy must be untouched then.
+	// ofMirror says that the next sync may send only the changes of a file, whose copy must be untouched then.
 	ofMirror bool
 }
 

@@ -40,7 +40,7 @@ type Estimate struct {
 	Work, Growth int64
 	// Created counts new files.
 	Created int64
-	// Before describes the copy, and After the source. They are set only if the round keeps an earlier state.
+	// Before describes the copy, and After the source. They are set only if the sync keeps an earlier state.
 	Before, After Contents
 }
 
@@ -49,7 +49,7 @@ type planner struct {
 	Estimate
 
 	steps Sink
-	// touched is [Round.touched], or nil.
+	// touched is [Sync.touched], or nil.
 	touched  *RecordFile
 	manifest *manifest
 	walker   *fstree.Walker
@@ -167,9 +167,9 @@ func (p *planner) add(listed *Record) (err error) {
 			return err
 		}
 	}
-	asLastRoundLeftIt := kind == KindUpdate && known != nil && known.Local == local.Stamp
+	asLastSyncLeftIt := kind == KindUpdate && known != nil && known.Local == local.Stamp
 	p.count(kind, e, local)
-	if err := p.steps.Put(&Record{Kind: kind, Entry: e, Flag: listed.Flag && asLastRoundLeftIt}); err != nil {
+	if err := p.steps.Put(&Record{Kind: kind, Entry: e, Flag: listed.Flag && asLastSyncLeftIt}); err != nil {
 		return err
 	}
 	switch {

@@ -14,11 +14,11 @@ import (
 const (
 	// noteFile exists while the copy is whole.
 	noteFile = "note"
-	// journalFile exists from the commit of a round until all of it is applied and synced.
+	// journalFile exists from the commit of a sync until all of it is applied and flushed to disk.
 	journalFile = "journal"
 	// manifestFile has the stamps of the files that are known to equal the source's.
 	manifestFile = "manifest"
-	// scratchDir holds what a round has not committed.
+	// scratchDir holds what a sync has not committed.
 	scratchDir = "scratch"
 )
 
@@ -32,7 +32,7 @@ func (d ReplicaDir) file(name string) string { return filepath.Join(d.State(), n
 
 func (d ReplicaDir) scratch(name string) string { return filepath.Join(d.State(), scratchDir, name) }
 
-// Note returns the note of the last round that has committed, or nothing if the copy is not whole.
+// Note returns the note of the last sync that has committed, or nothing if the copy is not whole.
 func (d ReplicaDir) Note() ([]byte, error) {
 	if _, err := os.Lstat(string(d)); err != nil {
 		return nil, unlessMissing(err)
@@ -51,7 +51,7 @@ func (d ReplicaDir) Note() ([]byte, error) {
 	return note, unlessMissing(err)
 }
 
-// Recover finishes a round that has committed, discards one that has not, and returns the note.
+// Recover finishes a sync that has committed, discards one that has not, and returns the note.
 func (d ReplicaDir) Recover() ([]byte, error) {
 	if _, err := os.Lstat(string(d)); err != nil {
 		if unlessMissing(err) != nil {
@@ -68,7 +68,7 @@ func (d ReplicaDir) Recover() ([]byte, error) {
 	return d.Note()
 }
 
-// Adopt syncs the data and declares it whole.
+// Adopt flushes the data to disk, and declares it whole.
 func (d ReplicaDir) Adopt(note []byte) error {
 	tree, err := fstree.OpenRoot(string(d))
 	if err != nil {
@@ -130,7 +130,7 @@ func (d ReplicaDir) drop(name string) error {
 	return durable.SyncDir(d.State())
 }
 
-// publish syncs the data, and then puts the note and a new manifest, if there are such, in place.
+// publish flushes the data to disk, and then puts the note and a new manifest, if there are such, in place.
 func (d ReplicaDir) publish(tree *fstree.Root, note []byte) error {
 	if len(note) > 0 {
 		if err := os.WriteFile(d.scratch(noteFile), note, 0o600); err != nil {

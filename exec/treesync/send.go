@@ -13,17 +13,17 @@ import (
 // SendOptions are the options of Send.
 type SendOptions struct {
 	// Source identifies the directory, such as by node, volume and epoch. The receiver trusts the
-	// stamps of its last round only for the same source.
+	// stamps of its last sync only for the same source.
 	Source string
 	// View, if set, is read in place of the directory, of whose mirror it is.
 	View *View
-	// Mirror, if set, is that of a directory that nothing writes to. If the receiver has one of its snapshots, the round
+	// Mirror, if set, is that of a directory that nothing writes to. If the receiver has one of its snapshots, the sync
 	// takes one more and sends that, which saves the comparison of large files.
 	Mirror *Mirror
 	// Live says that the tree may change meanwhile. The copy is not whole afterwards, and a whole
 	// one refuses. Otherwise no process may have a file open for writing, or mapped.
 	Live bool
-	// Note commits with the round. It has 1 to 4096 bytes, and is ignored if Live is set.
+	// Note commits with the sync. It has 1 to 4096 bytes, and is ignored if Live is set.
 	Note []byte
 	// Rate is in bytes per second; 0 is no limit.
 	Rate int64
@@ -31,7 +31,7 @@ type SendOptions struct {
 	Progress func(done, total int64)
 }
 
-// Send makes one round with a Receive at the other end of conn, and returns its error too. An error
+// Send makes one sync with a Receive at the other end of conn, and returns its error too. An error
 // of the kind errdefs.ErrUnavailable means that the connection broke. The caller closes conn
 // afterwards, which ends a read that may still be waiting.
 func Send(ctx context.Context, conn io.ReadWriter, dir string, o SendOptions) (Result, error) {

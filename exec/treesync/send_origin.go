@@ -52,7 +52,7 @@ func (o treeOrigin) open(want *Record) (*offer, error) {
 	return f, nil
 }
 
-// viewOrigin is a view. It shows the stamps of the original files where the mirror knows them, so that a later round from
+// viewOrigin is a view. It shows the stamps of the original files where the mirror knows them, so that a later sync from
 // the tree itself, such as the last of a move, skips what has not changed.
 type viewOrigin struct {
 	view *View

@@ -11,7 +11,7 @@ import (
 )
 
 // Stamps returns a digest of the names and stamps in a tree. Once the time settled has passed and the disk has then
-// been synced, every change to the tree changes the digest, unless a power cut follows it at once.
+// been flushed to disk, every change to the tree changes the digest, unless a power cut follows it at once.
 func Stamps(ctx context.Context, dir string) (digest string, settled time.Time, err error) {
 	tree, err := fstree.OpenRoot(dir)
 	if err != nil {

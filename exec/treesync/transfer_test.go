@@ -17,22 +17,22 @@ import (
 	"skep/exec/treesync/treetest"
 )
 
-// work makes a round, and returns the bytes that it had to compare or send.
+// work makes a sync, and returns the bytes that it had to compare or send.
 func (p *pair) work(tb testing.TB, note string) (total int64) {
 	tb.Helper()
 	p.send.Progress = func(_, all int64) { total = all }
-	p.round(tb, note)
+	p.sync(tb, note)
 	treetest.Equal(tb, p.from, p.to)
 	return total
 }
 
-func TestRound_CostsOnlyWhatHasChanged(t *testing.T) {
+func TestSync_CostsOnlyWhatHasChanged(t *testing.T) {
 	t.Parallel()
 	p := newPair(t, disk(t, "ext4"))
 	settle()
-	first := p.round(t, "")
+	first := p.sync(t, "")
 	if want, err := treesync.Measure(t.Context(), p.from); first.Totals != want || want.Files != 24 || err != nil {
-		t.Fatalf("the round has %+v; the tree %+v, %v", first.Totals, want, err)
+		t.Fatalf("the sync has %+v; the tree %+v, %v", first.Totals, want, err)
 	}
 	if work := p.work(t, "one"); work != 0 {
 		t.Errorf("with no change, %d bytes were compared", work)
@@ -51,13 +51,13 @@ func TestRound_CostsOnlyWhatHasChanged(t *testing.T) {
 		t.Errorf("%d bytes were compared for a file of %d", work, before.Size())
 	}
 	writeAt(t, filepath.Join(p.from, "large"), 300_000, []byte("a page"))
-	if sent := p.round(t, "four").Sent; sent != fstree.BlockSize {
+	if sent := p.sync(t, "four").Sent; sent != fstree.BlockSize {
 		t.Errorf("%d bytes were sent for one block", sent)
 	}
 	treetest.Equal(t, p.from, p.to)
 }
 
-func TestRounds_SeeWritesThroughAMapping(t *testing.T) {
+func TestSyncs_SeeWritesThroughAMapping(t *testing.T) {
 	t.Parallel()
 	var pairs []*pair
 	var pages [][]byte
@@ -65,7 +65,7 @@ func TestRounds_SeeWritesThroughAMapping(t *testing.T) {
 		// One is sent and one mirrored, so that neither cleans the page for the other.
 		for _, name := range []string{"sent", "mirrored"} {
 			p := newPair(t, filepath.Join(dir, name))
-			p.to = filepath.Join(memory(t, ""), "to") // The receiver syncs its whole file system.
+			p.to = filepath.Join(memory(t, ""), "to") // The receiver flushes its whole file system.
 			f, err := os.OpenFile(filepath.Join(p.from, "large"), os.O_RDWR, 0)
 			must(t, err)
 			page, err := unix.Mmap(int(f.Fd()), 0, 4096, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED)
@@ -78,9 +78,9 @@ func TestRounds_SeeWritesThroughAMapping(t *testing.T) {
 	settle()
 	for i, p := range pairs {
 		if i%2 == 0 {
-			p.round(t, "")
+			p.sync(t, "")
 			pages[i][1]++
-			p.round(t, "final")
+			p.sync(t, "final")
 		} else {
 			_, err := snapshotOnce(t, p.from, p.to, func(ctx context.Context) (func(), error) {
 				pages[i][1]++
@@ -109,20 +109,20 @@ func TestSend_ReadsNothingOutsideTheTree(t *testing.T) {
 			}
 		}
 	}
-	p.round(t, "")
+	p.sync(t, "")
 	for _, name := range []string{"a.d/x", "large", "empty-dir/x", "empty"} {
 		if _, err := os.Lstat(filepath.Join(p.to, name)); !errors.Is(err, os.ErrNotExist) {
 			t.Errorf("%s has arrived: %v", name, err)
 		}
 	}
 	p.send.Progress = nil
-	p.round(t, "final")
+	p.sync(t, "final")
 }
 
 func TestReceive_Refuses(t *testing.T) {
 	t.Parallel()
 	p := newPair(t, memory(t, ""))
-	p.round(t, "old")
+	p.sync(t, "old")
 	old := map[string]treetest.Description{"old": treetest.Describe(t, p.to)}
 	writeAt(t, filepath.Join(p.from, "large"), 0, []byte("new"))
 	refused := func(q pair, note string, words ...string) {
@@ -150,7 +150,7 @@ func TestReceive_CommitsNothingThatItCannotStore(t *testing.T) {
 	t.Parallel()
 	p := newPair(t, memory(t, ""))
 	p.to = filepath.Join(disk(t, "ext4"), "to")
-	p.round(t, "old")
+	p.sync(t, "old")
 	old := map[string]treetest.Description{"old": treetest.Describe(t, p.to)}
 	writeAt(t, filepath.Join(p.from, "a-"), 0, []byte("new"))
 	must(t, unix.Setxattr(filepath.Join(p.from, "large"), "user.long", make([]byte, 10_000), 0))
@@ -164,7 +164,7 @@ func TestReceive_LeavesTheReserve(t *testing.T) {
 	p := newPair(t, memory(t, ""))
 	p.to = filepath.Join(memory(t, "size=20m"), "to")
 	p.receive.Reserve = 8 << 20
-	p.round(t, "old")
+	p.sync(t, "old")
 	old := map[string]treetest.Description{"old": treetest.Describe(t, p.to)}
 	writeAt(t, filepath.Join(p.from, "new"), 0, treetest.Bytes(1, 7<<20))
 	_, sendErr, receiveErr := p.try(t.Context(), "new")
@@ -190,13 +190,13 @@ func TestSend_KeepsItsRate(t *testing.T) {
 	p := newPair(t, memory(t, ""))
 	p.send.Rate = 1 << 20
 	start := time.Now()
-	sent := p.round(t, "").Sent
+	sent := p.sync(t, "").Sent
 	if least := time.Duration(sent-p.send.Rate/10) * time.Second / time.Duration(p.send.Rate); time.Since(start) < least {
 		t.Errorf("%d bytes took %s", sent, time.Since(start))
 	}
 }
 
-func TestRound_EndsWithItsContextThoughTheConnectionHangs(t *testing.T) {
+func TestSync_EndsWithItsContextThoughTheConnectionHangs(t *testing.T) {
 	t.Parallel()
 	p := newPair(t, memory(t, ""))
 	for _, side := range []func(context.Context, io.ReadWriter) (treesync.Result, error){
@@ -223,7 +223,7 @@ func TestAdoptAndRelease_TurnAHomeIntoACopyAndBack(t *testing.T) {
 	treetest.Make(t, p.to)
 	must(t, treesync.Adopt(p.to, []byte("home")))
 	p.wantCopy(t, map[string]treetest.Description{"home": treetest.Describe(t, p.to)})
-	if sent := p.round(t, "copy").Sent; sent != 0 {
+	if sent := p.sync(t, "copy").Sent; sent != 0 {
 		t.Errorf("%d bytes were sent that the copy had", sent)
 	}
 	must(t, errors.Join(treesync.Release(p.to), treesync.Release(p.to)))
@@ -234,7 +234,7 @@ func TestAdoptAndRelease_TurnAHomeIntoACopyAndBack(t *testing.T) {
 }
 
 // It is not parallel, since it counts the files of the process.
-func TestRounds_LeaveNoFileOpen(t *testing.T) {
+func TestSyncs_LeaveNoFileOpen(t *testing.T) {
 	dir := memory(t, "")
 	p := newPair(t, dir)
 	for _, note := range []string{"", "first", "second", ""} {

@@ -17,7 +17,7 @@ var ErrPause = errors.New("the snapshot took too long")
 
 const maxNote = 4096
 
-// Result is what both sides return once the receiver has verified and synced a round.
+// Result is what both sides return once the receiver has verified a sync, and flushed it to disk.
 type Result struct {
 	Totals
 
@@ -30,7 +30,7 @@ type Result struct {
 // StateDir returns the directory beside dir that holds its manifest, journal and note.
 func StateDir(dir string) string { return ReplicaDir(dir).State() }
 
-// Note returns the note of the last round that has committed. It is empty while the copy is not
+// Note returns the note of the last sync that has committed. It is empty while the copy is not
 // whole. It is cheap, and may be called during Receive.
 func Note(dir string) ([]byte, error) { return ReplicaDir(dir).Note() }
 
@@ -38,7 +38,7 @@ func Note(dir string) ([]byte, error) { return ReplicaDir(dir).Note() }
 // Receive, the data is that of the note only once Recover has succeeded.
 func Recover(dir string) ([]byte, error) { return ReplicaDir(dir).Recover() }
 
-// Adopt syncs a directory that was a home, and makes it a whole copy with a note and no manifest.
+// Adopt flushes a former home's directory to disk, and makes it a whole copy with a note and no manifest.
 func Adopt(dir string, note []byte) error {
 	if err := checkNote(note, false); err != nil {
 		return err

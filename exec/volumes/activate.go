@@ -26,7 +26,7 @@ const (
 // Source is the data with which an epoch begins.
 type Source struct {
 	Origin Origin
-	// Key is that of the [Piece] for [FromKept].
+	// Key is that of the [DataDir] for [FromKept].
 	Key string
 	// Continues is set if the epoch goes on where the last one ended. Otherwise a user has chosen the data.
 	Continues bool

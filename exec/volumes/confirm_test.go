@@ -143,19 +143,19 @@ func TestEndRehearsal_LeavesNothingThatPassesForTheVolume(t *testing.T) {
 	}
 	s = reopen(t, s.Dir())
 	must(t, s.EndRehearsal())
-	if got := describe(s); got != "pg-rehearsal.diverged-0=a" || s.Pieces()[0].Name == "pg" {
-		t.Errorf("after it: %s, %+v", got, s.Pieces())
+	if got := describe(s); got != "pg-rehearsal.diverged-0=a" || s.DataDirs()[0].Name == "pg" {
+		t.Errorf("after it: %s, %+v", got, s.DataDirs())
 	}
 }
 
-func TestPieces_WhatIsSetAsideKeepsItsKeyAndLineageAndComesBack(t *testing.T) {
+func TestDataDirs_WhatIsSetAsideKeepsItsKeyAndLineageAndComesBack(t *testing.T) {
 	s := reopen(t, t.TempDir())
 	give(t, s, Home, 1, "a")
-	before := s.Pieces()[0]
+	before := s.DataDirs()[0]
 	give(t, s, Unpacked, 1, "b")
 	must(t, s.Activate(at(2), Source{Origin: FromBackup}))
 	s = reopen(t, s.Dir())
-	aside := s.Pieces()[0]
+	aside := s.DataDirs()[0]
 	if aside.Role != Aside || aside.Key != before.Key || aside.Lineage != before.Lineage || aside.Ref != at(1) {
 		t.Fatalf("%+v was set aside as %+v", before, aside)
 	}
@@ -172,7 +172,7 @@ func TestLeave_AHomeThatATaskHasEmptiedGoesOn(t *testing.T) {
 		task := writer("c", true, g)
 		must(t, s.Confirm(at(1), Seen{Lineage: s.Held()[0].Lineage}), s.Enter(t.Context(), task), os.Remove(filepath.Join(s.Path("pg"), "rows")))
 		if !s.Confirmed(s.Held()[0]) {
-			t.Error("no round may carry the task's deletion")
+			t.Error("no sync may carry the task's deletion")
 		}
 		s.Leave(task)
 		must(t, s.Enter(t.Context(), task))

@@ -27,7 +27,7 @@ func (d *disk) keyOfAside(meta metadata) string {
 }
 
 // AddEarlier creates a local volume with an earlier state of a copy. fill must put the files into the empty directory
-// data, and sync them. beforeLoss marks the state from before the volume lost most of its data.
+// data, and flush them to disk. beforeLoss marks the state from before the volume lost most of its data.
 func (s *Store) AddEarlier(state Held, beforeLoss bool, fill func(data string) error) (err error) {
 	// The volume is built under a name for trash, so that the next start deletes it after a crash.
 	dir := filepath.Join(s.dir, removed+randomName()[:16])

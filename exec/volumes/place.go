@@ -159,7 +159,7 @@ func (d *disk) relocate(old, n metadata) error {
 	if err != nil && exists(from) {
 		return errors.Join(err, d.write(from, old))
 	}
-	return nil // if only the sync after the rename has failed, the metadata still decide
+	return nil // if only the flush after the rename has failed, the metadata still decide
 }
 
 func fresh() metadata { return metadata{Created: time.Now().UTC().Truncate(time.Second)} }

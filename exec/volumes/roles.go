@@ -20,7 +20,7 @@ func (s *Store) Close(ref Ref) error {
 		}
 		h, err := s.Find(ref, Home)
 		if err == nil && vanished(h.Data) {
-			err = lacksData(ref.Name) // the last round would have nothing to send
+			err = lacksData(ref.Name) // the last sync would have nothing to send
 		}
 		written := slices.ContainsFunc(s.visits.to(ref.Name), func(v *Visit) bool { return v.Writes[ref.Name] })
 		if err == nil && (written || !s.lapsed(ref.Name)) {
@@ -37,7 +37,7 @@ func (s *Store) Close(ref Ref) error {
 	})
 }
 
-// Demote turns a closed home, whose files are synced, into a whole copy of the instant taken.
+// Demote turns a closed home, whose files are flushed to disk, into a whole copy of the instant taken.
 func (s *Store) Demote(ref Ref, taken int64) error {
 	return s.change(func() error {
 		if _, err := s.Find(ref, Copy); err == nil {
@@ -128,7 +128,7 @@ func (s *Store) DropMirror(id string) error {
 // MayReceive refuses data of ref's epoch for a role, [Copy] or [Unpacked], if the disk contradicts it.
 func (x *index) MayReceive(ref Ref, role Role) error {
 	h, ok := x.Slot(ref.ID, role)
-	// A round would write over a home, or over a copy that is newer than the sender.
+	// A sync would write over a home, or over a copy that is newer than the sender.
 	isOtherData := ok && (h.Role != role || h.Epoch > ref.Epoch)
 	if isOtherData && !vanished(h.Data) {
 		return contradicts(h, ref, role)
@@ -146,7 +146,7 @@ func (s *Store) Receive(ref Ref, role Role) (Held, error) {
 		h, ok := s.Slot(ref.ID, role)
 		// An unpacked backup can be fetched again, and of a directory that has vanished only metadata are left.
 		worthless := ok && (role == Unpacked || vanished(h.Data))
-		// A round goes on from a whole copy, or from what an earlier round of this epoch has left.
+		// A sync goes on from a whole copy, or from what an earlier sync of this epoch has left.
 		reusable := h.Taken != 0 || h.Epoch == ref.Epoch
 		if ok && !worthless && reusable {
 			return nil
@@ -164,7 +164,7 @@ func (s *Store) Receive(ref Ref, role Role) (Held, error) {
 	return h, err
 }
 
-// Received records that the directory of [Store.Receive] is whole and synced.
+// Received records that the directory of [Store.Receive] is whole, and flushed to disk.
 func (s *Store) Received(ref Ref, role Role, taken int64) error {
 	return s.received(ref, role, taken, "")
 }

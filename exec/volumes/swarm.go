@@ -63,7 +63,7 @@ type claim struct {
 	// LeftEmpty is set if a home had no data when a task last left it, or when it was last copied or confirmed.
 	// It may then be empty without having lost any.
 	LeftEmpty bool `json:",omitempty"`
-	// Seal is set for a home from the last round of a shutdown until its next writer.
+	// Seal is set for a home from the last sync of a shutdown until its next writer.
 	Seal Seal `json:",omitzero"`
 }
 

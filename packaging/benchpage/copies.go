@@ -12,10 +12,10 @@ func ofCopies() []metric {
 			value: transfer + "first-s", unit: "s", peer: rsync, peerValue: transfer + "rsync-first-s", ratio: atMost(1.2),
 		},
 		{
-			name: "last round of a move", method: "the same with 1 % changed, right after the first copy",
+			name: "last sync of a move", method: "the same with 1 % changed, right after the first copy",
 			value: transfer + "final-s", unit: "s", figure: atMost(1), peer: rsync, peerValue: transfer + "rsync-final-s",
 		},
-		{name: "last round for a million files", method: "nothing changed", value: memory + "final-s", unit: "s"},
+		{name: "last sync for a million files", method: "nothing changed", value: memory + "final-s", unit: "s"},
 		{name: "memory for a million files", method: "growth of the peak, sender and receiver together", value: memory + "MiB", unit: "MiB", figure: atMost(60)},
 	}
 }

@@ -10,32 +10,32 @@ func ofDatabase() []metric {
 	return []metric{
 		{
 			name:   "longest freeze of a database",
-			method: "PostgreSQL with 5 GB on ext4, 50 random updates a second, 1 GiB of memory, a disk of 125 MiB/s; the freezer's state in 30 rounds with `every: 10s`",
+			method: "PostgreSQL with 5 GB on ext4, 50 random updates a second, 1 GiB of memory, a disk of 125 MiB/s; the freezer's state in 30 syncs with `every: 10s`",
 			value:  large + "freeze-s", unit: "s", figure: atMost(0.3), peer: "that with 0.5 GB", peerValue: small + "freeze-s", ratio: atMost(2),
 		},
-		{name: "longest freeze for its first copy", method: "the two rounds before those", value: large + "first-freeze-s", unit: "s"},
-		{name: "rounds without a copy", method: "of the 30", value: large + "failed-rounds", unit: "rounds", figure: atMost(0)},
-		{name: "sent in a round", method: "all that leaves the home's network card", value: large + "home-sent-MB", unit: "MB"},
+		{name: "longest freeze for its first copy", method: "the two syncs before those", value: large + "first-freeze-s", unit: "s"},
+		{name: "syncs without a copy", method: "of the 30", value: large + "failed-rounds", unit: "syncs", figure: atMost(0)},
+		{name: "sent in a sync", method: "all that leaves the home's network card", value: large + "home-sent-MB", unit: "MB"},
 		{
-			name: "read from the home's disk", method: "in a round, with PostgreSQL's own reads",
+			name: "read from the home's disk", method: "in a sync, with PostgreSQL's own reads",
 			value: large + "home-disk-read-MB", unit: "MB", peer: sent, peerValue: large + "home-sent-MB", ratio: atMost(5),
 		},
 		{
-			name: "read by the home's node", method: "in a round, by all its read calls",
+			name: "read by the home's node", method: "in a sync, by all its read calls",
 			value: large + "home-read-calls-MB", unit: "MB", peer: sent, peerValue: large + "home-sent-MB", ratio: atMost(5),
 		},
 		{
-			name: "read from the standby's disk", method: "in a round",
+			name: "read from the standby's disk", method: "in a sync",
 			value: large + "standby-disk-read-MB", unit: "MB", peer: sent, peerValue: large + "home-sent-MB", ratio: atMost(5),
 		},
 		{
-			name: "read by the standby's node", method: "in a round, by all its read calls, also from the network",
+			name: "read by the standby's node", method: "in a sync, by all its read calls, also from the network",
 			value: large + "standby-read-calls-MB", unit: "MB", peer: sent, peerValue: large + "home-sent-MB", ratio: atMost(5),
 		},
-		{name: "written to the home's disk", method: "in a round, with PostgreSQL's own writes", value: large + "home-disk-written-MB", unit: "MB"},
-		{name: "written to the standby's disk", method: "in a round", value: large + "standby-disk-written-MB", unit: "MB"},
+		{name: "written to the home's disk", method: "in a sync, with PostgreSQL's own writes", value: large + "home-disk-written-MB", unit: "MB"},
+		{name: "written to the standby's disk", method: "in a sync", value: large + "standby-disk-written-MB", unit: "MB"},
 		{
-			name: "commits during the rounds", method: "the client does not make up for the updates that it misses",
+			name: "commits during the syncs", method: "the client does not make up for the updates that it misses",
 			value: large + "copied-tps", unit: "/s", peer: alone, peerValue: large + "alone-tps", ratio: atLeast(0.9),
 		},
 		{
@@ -43,7 +43,7 @@ func ofDatabase() []metric {
 			value: large + "copied-full-tps", unit: "/s", peer: alone, peerValue: large + "alone-full-tps",
 		},
 		{
-			name: "longest freeze with idle files", method: "a second volume on that home, with 200,000 idle files and one that grows; ten rounds",
+			name: "longest freeze with idle files", method: "a second volume on that home, with 200,000 idle files and one that grows; ten syncs",
 			value: large + "idle-freeze-s", unit: "s", figure: atMost(0.3),
 		},
 		{

@@ -31,7 +31,7 @@ const (
 	whySnapshot   = "Snapshots use the general CBOR library, which works by reflection. A hand-written codec saves them about five times faster, but would be a second implementation of the format."
 	whyVolumeIO   = "Both volumes are bind mounts of directories on one file system, so single runs fall on either side of the target."
 	whyVolumeCopy = "The copy itself is faster than rsync: see Copies of volumes. The rest is the way through the leader, with two TLS connections. Here all three nodes share the same cores."
-	whyLongPause  = "The last round looks at every file. Timed alone, with 1 % of the files changed and the others empty, it takes 0.2 s for 10,000 files and 2.8 s for 100,000. The task needs 0.04 s to rewrite 100 files."
+	whyLongPause  = "The last sync looks at every file. Timed alone, with 1 % of the files changed and the others empty, it takes 0.2 s for 10,000 files and 2.8 s for 100,000. The task needs 0.04 s to rewrite 100 files."
 	whySpace      = "The home, its mirror, the standby and its base are four times the size. The new home and the failed one each keep their earlier states for 27 hours, on a tree of their own. The states of the failed one could share the data that is set aside, but would end when a user writes to that or removes it."
 	whyProxyRSS   = "The proxy runs from the node's binary, whose pages are nearly all of its resident set. The node has the same pages, so the machine keeps them once."
 	whyWebsockets = "A websocket takes two files. Where a process may open only 20,000, as on the measured machine, the proxy keeps the last 400 for other sites."

@@ -56,7 +56,7 @@ func ofVolumes() []metric {
 			value: "MigratePause pause-s", unit: "s", figure: atMost(15),
 		},
 		{
-			name: "memory of a node, a million files", method: "most anonymous memory above idle, in a move and a round for a standby copy",
+			name: "memory of a node, a million files", method: "most anonymous memory above idle, in a move and a sync for a standby copy",
 			value: "VolumeMemory above-idle-MiB", unit: "MiB", figure: atMost(150),
 		},
 	}

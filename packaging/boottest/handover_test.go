@@ -103,7 +103,7 @@ func (h *handOver) sql(format string, args ...any) func(context.Context) (string
 	return h.client("psql", "-XAtq", "-c", fmt.Sprintf(format, args...))
 }
 
-// outlast moves the database to an emulated machine, which end shuts down while a client writes. No round is due
+// outlast moves the database to an emulated machine, which end shuts down while a client writes. No sync is due
 // meanwhile, so only the shutdown can save those writes.
 func (h *handOver) outlast(m *bootedMachine, name string, end func()) {
 	m.until(name+" +Ready", h.skep("node", "ls"))

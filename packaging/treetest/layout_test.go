@@ -49,7 +49,7 @@ func may() map[string][]string {
 		// Every container's start pays for what exec/reexec imports.
 		"exec/reexec":    {"exec/shim"},
 		"appliance/wire": {"store/object", "store/migration", "pki", "admin/osimage"},
-		// Its messages have the roles and pieces of the volumes' rules.
+		// Its messages have the roles and data directories of the volumes' rules.
 		"appliance/wire/volumerpc": {"appliance/wire", "store/object", "store/volumes", "pki", "net/lease"},
 		"appliance/boot":           {"admin/config", "admin/osimage", "appliance/nodefile", "net/link"},
 		// It keeps containers from the metadata service.

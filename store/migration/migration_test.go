@@ -14,8 +14,8 @@ func task(message string, served object.Served) *object.Task {
 	return &object.Task{Status: swarm.TaskStatus{Message: message}, Served: served}
 }
 
-func cluster(a object.Acceptance) *object.Cluster {
-	return &object.Cluster{Accepted: []object.Acceptance{a}}
+func cluster(a object.Acknowledgement) *object.Cluster {
+	return &object.Cluster{Acknowledged: []object.Acknowledgement{a}}
 }
 
 // The texts are spelt out, because version 1.2.0 writes and reads them.
@@ -35,9 +35,9 @@ func TestRaiseAndLower_ConvertWhatVersion120Stores(t *testing.T) {
 			text:   task("last line of its log: up; serves: 1; serves: http-error", object.Served{}),
 			fields: task("last line of its log: up; serves: 1", object.Served{Response: object.RespondsWithError}),
 		},
-		"an acceptance": {
-			text:   cluster(object.Acceptance{Code: "c", What: "wording 2"}),
-			fields: cluster(object.Acceptance{Code: "c", Wording: 2}),
+		"an acknowledgement": {
+			text:   cluster(object.Acknowledgement{Code: "c", What: "wording 2"}),
+			fields: cluster(object.Acknowledgement{Code: "c", Wording: 2}),
 		},
 		"a stack":   {text: &object.Stack{Variables: joined}, fields: &object.Stack{Variables: split}},
 		"a release": {text: &object.Release{Variables: joined}, fields: &object.Release{Variables: split}},
@@ -60,11 +60,11 @@ func TestRaiseAndLower_ConvertWhatVersion120Stores(t *testing.T) {
 
 func TestRaise_LeavesOtherTextsAlone(t *testing.T) {
 	for name, stored := range map[string]object.Object{
-		"a log line with the mark":       task("last line of its log: up; serves: coffee", object.Served{}),
-		"an acceptance of 1.1.0":         cluster(object.Acceptance{Code: "c", What: "node w: the port is taken"}),
-		"an acceptance without a code":   cluster(object.Acceptance{Statement: "s", What: "wording 2"}),
-		"a stack without variables":      &object.Stack{},
-		"variables that no file has set": &object.Stack{Variables: &object.StackVariables{Missing: []string{"KEY"}}},
+		"a log line with the mark":          task("last line of its log: up; serves: coffee", object.Served{}),
+		"an acknowledgement of 1.1.0":       cluster(object.Acknowledgement{Code: "c", What: "node w: the port is taken"}),
+		"an acknowledgement without a code": cluster(object.Acknowledgement{Statement: "s", What: "wording 2"}),
+		"a stack without variables":         &object.Stack{},
+		"variables that no file has set":    &object.Stack{Variables: &object.StackVariables{Missing: []string{"KEY"}}},
 	} {
 		got := stored.Clone()
 		if migration.Raise(got); !reflect.DeepEqual(got, stored) || !reflect.DeepEqual(migration.Lower(got, 6), stored) {

@@ -6,7 +6,7 @@ import "skep/store/object"
 //
 //	field                      text
 //	Task.Served                the end of the status message: "started; serves: 80 9100 http-ok"
-//	Acceptance.Wording         Acceptance.What: "wording 2"
+//	Acknowledgement.Wording    Acknowledgement.What: "wording 2"
 //	StackVariables.Supplied    entries of StackVariables.Missing: ".env:USER,PASSWORD"
 //
 // Such a field has the tag lowered:"text". It never makes an object need its level, because nothing is lost without it.
@@ -24,8 +24,8 @@ func Raise(o object.Object) {
 			o.Status, o.Served = report.TaskStatus, report.Served
 		}
 	case *object.Cluster:
-		for i := range o.Accepted {
-			raiseWording(&o.Accepted[i])
+		for i := range o.Acknowledged {
+			raiseWording(&o.Acknowledged[i])
 		}
 	case *object.Stack:
 		raiseSupplied(o.Variables)
@@ -50,7 +50,7 @@ func Lower(o object.Object, level object.Format) object.Object {
 		return &lowered
 	case *object.Cluster:
 		lowered := *o
-		lowered.Accepted = lowerWordings(o.Accepted)
+		lowered.Acknowledged = lowerWordings(o.Acknowledged)
 		return &lowered
 	case *object.Stack:
 		lowered := *o

@@ -8,13 +8,13 @@ import (
 	"skep/store/object"
 )
 
-// wordingPrefix begins the text that takes the place of [object.Acceptance.What]. Only an acceptance without a time
+// wordingPrefix begins the text that takes the place of [object.Acknowledgement.What]. Only an acknowledgement without a time
 // limit has a wording, and no version shows the text of such a one.
 const wordingPrefix = "wording "
 
-// raiseWording leaves an acceptance without a wording if a version before 1.2.0 has stored it, or if the swarm's level was
-// too low for its code. Its problem then stays accepted until it ends.
-func raiseWording(a *object.Acceptance) {
+// raiseWording leaves an acknowledgement without a wording if a version before 1.2.0 has stored it, or if the swarm's level was
+// too low for its code. Its problem then stays acknowledged until it ends.
+func raiseWording(a *object.Acknowledgement) {
 	number, isMarked := strings.CutPrefix(a.What, wordingPrefix)
 	wording, err := strconv.Atoi(number)
 	hasCode := a.Until == 0 && a.Code != ""
@@ -24,7 +24,7 @@ func raiseWording(a *object.Acceptance) {
 	}
 }
 
-func lowerWordings(all []object.Acceptance) []object.Acceptance {
+func lowerWordings(all []object.Acknowledgement) []object.Acknowledgement {
 	all = slices.Clone(all)
 	for i := range all {
 		if a := &all[i]; a.Wording != 0 {

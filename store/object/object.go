@@ -75,8 +75,8 @@ type Cluster struct {
 	// Rehearsal is when this swarm was restored for practice, in Unix nanoseconds, and 0 for a real
 	// swarm. It is never cleared. Read it with store.Snapshot.Rehearsal.
 	Rehearsal int64 `cbor:",omitempty"`
-	// Accepted has the problems that users have accepted, at most one for each key.
-	Accepted []Acceptance `cbor:",omitempty"`
+	// Acknowledged has the problems that users have acknowledged, at most one for each key.
+	Acknowledged []Acknowledgement `cbor:"Accepted,omitempty"`
 	// WireGuard is set if the traffic between nodes goes through a tunnel.
 	WireGuard bool `cbor:",omitempty"`
 }

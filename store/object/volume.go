@@ -201,12 +201,12 @@ type VolumeCopy struct {
 	Ahead bool
 	// Shrinks is set while the copy is not brought up to date, because it would lose most of its files.
 	Shrinks bool `cbor:",omitempty"`
-	// Tried is when the last round began, and Error why it failed.
+	// Tried is when the last sync began, and Error why it failed.
 	Tried int64
 	Error string
 }
 
-// Standby reports whether the copy gets rounds: it is neither a spare nor about to be set aside.
+// Standby reports whether the copy gets syncs: it is neither a spare nor about to be set aside.
 func (c *VolumeCopy) Standby() bool { return c.Until == 0 && !c.Ahead }
 
 // Kind implements [Object].

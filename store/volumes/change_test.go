@@ -46,7 +46,7 @@ func TestRecovery_BringsTheOtherVolumesOfATask(t *testing.T) {
 		store.CreateService(tx, spec, nil)
 	})
 	s.Write(t, func(tx *store.Tx) {
-		r := volumes.Recovery{Node: "b", Promotions: []volumes.Promotion{{Volume: volumes.Named(tx.Base(), "pg"), Piece: volumes.Piece{Node: "b"}}}}
+		r := volumes.Recovery{Node: "b", Promotions: []volumes.Promotion{{Volume: volumes.Named(tx.Base(), "pg"), DataDir: volumes.DataDir{Node: "b"}}}}
 		for _, v := range r.Records(tx.Base(), nil, time.Now()) {
 			tx.Update(v)
 		}

@@ -16,7 +16,7 @@ import (
 // on a second volume would not recover from them.
 //
 // A standby also keeps earlier states of each copy. This file uses them to choose, for a promotion, directories
-// ([Piece]) that all show the same instant. Piece.Taken is that instant.
+// ([DataDir]) that all show the same instant. DataDir.Taken is that instant.
 
 // Limits returns the options max_pause and rate for copying v's group: the lowest that a user has set for any of its
 // volumes, or else the defaults.
@@ -45,7 +45,7 @@ func (u *Usage) CopiedWith(v *object.Volume) *object.Volume {
 	return most
 }
 
-// lags reports whether the copy of v on a node has dropped out of the rounds of its group: it gets none, or it fails and
+// lags reports whether the copy of v on a node has dropped out of the syncs of its group: it gets none, or it fails and
 // has missed more than one. The others are not taken back to its instant, unless a user asks for that.
 func (u *Usage) lags(v *object.Volume, node string) bool {
 	own := CopyOn(v, node)
@@ -53,15 +53,15 @@ func (u *Usage) lags(v *object.Volume, node string) bool {
 	if !isFailing || u.Uncopied(v) {
 		return u.Uncopied(v)
 	}
-	oneRound := u.Protection(v).Every * 3 / 2
+	oneSync := u.Protection(v).Every * 3 / 2
 	return slices.ContainsFunc(u.Group(v), func(m *object.Volume) bool {
 		c := CopyOn(m, node)
-		return c != nil && time.Duration(c.Taken-own.Taken) > oneRound
+		return c != nil && time.Duration(c.Taken-own.Taken) > oneSync
 	})
 }
 
 // PromotedInstant returns the instant from which v would go on if its copy c were promoted. That is earlier than c.Taken
-// while the node lacks the last round of another volume of the group.
+// while the node lacks the last sync of another volume of the group.
 func (u *Usage) PromotedInstant(v *object.Volume, c object.VolumeCopy) int64 {
 	taken := c.Taken
 	if !c.Standby() || u.lags(v, c.Node) {
@@ -77,25 +77,26 @@ func (u *Usage) PromotedInstant(v *object.Volume, c object.VolumeCopy) int64 {
 	return taken
 }
 
-// isStateOf reports whether p is a complete snapshot of v at a known instant: a copy, or an earlier state of one. Of the
+// isStateOf reports whether d is a complete snapshot of v at a known instant: a copy, or an earlier state of one. Of the
 // data that was set aside, only a state counts: one from before a large loss, or one that an unfinished promotion has built.
-func (p *Piece) isStateOf(v *object.Volume) bool {
-	isOtherRole := slices.Contains([]Role{Mirror, Unpacked, Aside, Local}, p.Role)
-	wasBuilt := p.Key == fmt.Sprintf("%s@%d", p.ID, p.Taken) // it keeps the key of the earlier state
-	showsInstant := p.Whole && p.Taken != 0
-	countsAsState := !isOtherRole || p.BeforeLoss || wasBuilt
-	return p.ID == v.ID && showsInstant && countsAsState
+func (d *DataDir) isStateOf(v *object.Volume) bool {
+	isOtherRole := slices.Contains([]Role{Mirror, Unpacked, Aside, Local}, d.Role)
+	wasBuilt := d.Key == fmt.Sprintf("%s@%d", d.ID, d.Taken) // it keeps the key of the earlier state
+	showsInstant := d.Whole && d.Taken != 0
+	countsAsState := !isOtherRole || d.BeforeLoss || wasBuilt
+	return d.ID == v.ID && showsInstant && countsAsState
 }
 
-// SameInstant returns the piece that shows what the copy of p did when it was chosen. After a round, that is an earlier state.
-func (p *Promotion) SameInstant(pieces []Piece) (Piece, bool) {
-	return stateAt(p.statesBefore(pieces), p.Taken)
+// SameInstant returns the data directory that shows what the copy of p did when it was chosen. After a sync, that is an
+// earlier state.
+func (p *Promotion) SameInstant(dirs []DataDir) (DataDir, bool) {
+	return stateAt(p.statesBefore(dirs), p.Taken)
 }
 
-// statesBefore returns the pieces to which a promotion could go back: the chosen piece itself, and the older states of
-// the same data on its node.
-func (p *Promotion) statesBefore(pieces []Piece) []Piece {
-	return slices.DeleteFunc(slices.Clone(pieces), func(o Piece) bool {
+// statesBefore returns the data directories to which a promotion could go back: the chosen one itself, and the older
+// states of the same data on its node.
+func (p *Promotion) statesBefore(dirs []DataDir) []DataDir {
+	return slices.DeleteFunc(slices.Clone(dirs), func(o DataDir) bool {
 		diverged := o.Lineage != "" && p.Lineage != "" && !descent.Covers(p.Lineage, o.Lineage)
 		ofSameCopy := o.Node == p.Node && o.isStateOf(p.Volume) && o.Epoch == p.Epoch
 		isAncestor := o.Taken <= p.Taken && !diverged
@@ -103,12 +104,13 @@ func (p *Promotion) statesBefore(pieces []Piece) []Piece {
 	})
 }
 
-// stateAt returns the piece among states that shows the instant taken. If there are several, it prefers the copy itself.
-func stateAt(states []Piece, taken int64) (found Piece, ok bool) {
-	for _, p := range states {
-		isPreferred := !ok || p.Role == Copy
-		if p.Taken == taken && isPreferred {
-			found, ok = p, true
+// stateAt returns the data directory among states that shows the instant taken. If there are several, it prefers the
+// copy itself.
+func stateAt(states []DataDir, taken int64) (found DataDir, ok bool) {
+	for _, d := range states {
+		isPreferred := !ok || d.Role == Copy
+		if d.Taken == taken && isPreferred {
+			found, ok = d, true
 		}
 	}
 	return found, ok
@@ -116,7 +118,7 @@ func stateAt(states []Piece, taken int64) (found Piece, ok bool) {
 
 // atOneInstant returns promotions of the same volumes as ps, which are on one node, that show one instant if possible.
 // Copies that lag stay as they are.
-func atOneInstant(s *store.Snapshot, ps []Promotion, pieces []Piece, want Choice) []Promotion {
+func atOneInstant(s *store.Snapshot, ps []Promotion, dirs []DataDir, want Choice) []Promotion {
 	usage := NewUsage(s)
 	asked := want.Fenced || len(want.Data) > 0 // a failover goes back no further than max_loss allows
 	inStep := slices.DeleteFunc(slices.Clone(ps), func(p Promotion) bool { return !asked && usage.lags(p.Volume, p.Node) })
@@ -127,20 +129,20 @@ func atOneInstant(s *store.Snapshot, ps []Promotion, pieces []Piece, want Choice
 		// A copy that has caught up alone shares only an instant from before its failures with the others.
 		oldest, _ := oldestOf(inStep)
 		limit := oldest - int64(max(2*usage.Protection(inStep[0].Volume).Every, time.Minute))
-		pieces = slices.DeleteFunc(slices.Clone(pieces), func(p Piece) bool { return p.Taken != 0 && p.Taken < limit })
+		dirs = slices.DeleteFunc(slices.Clone(dirs), func(d DataDir) bool { return d.Taken != 0 && d.Taken < limit })
 	}
 	all := slices.Clone(ps)
-	for _, p := range lastCommonRound(s, inStep, pieces, want) {
+	for _, p := range lastCommonSync(s, inStep, dirs, want) {
 		all[slices.Index(volumesOf(ps), p.Volume)] = p
 	}
 	return all
 }
 
-// lastCommonRound is atOneInstant for all of ps. If their node's last round is unfinished, another standby may have
-// finished a later round than it can go back to.
-func lastCommonRound(s *store.Snapshot, ps []Promotion, pieces []Piece, want Choice) []Promotion {
+// lastCommonSync is atOneInstant for all of ps. If their node's last sync is unfinished, another standby may have
+// finished a later sync than it can go back to.
+func lastCommonSync(s *store.Snapshot, ps []Promotion, dirs []DataDir, want Choice) []Promotion {
 	best := slices.Clone(ps)
-	align(best, pieces, want)
+	align(best, dirs, want)
 	if _, finished := oldestOf(ps); finished || want.namesSource() {
 		return best
 	}
@@ -149,9 +151,9 @@ func lastCommonRound(s *store.Snapshot, ps []Promotion, pieces []Piece, want Cho
 		if !c.Standby() || !Up(s, c.Node) {
 			continue
 		}
-		other := promotionsOn(s, group, largest(group, pieces), pieces, c.Node, want)
-		align(other, pieces, want)
-		if slices.EqualFunc(other, best, standsInFor) && isLaterRound(other, best) {
+		other := promotionsOn(s, group, largest(group, dirs), dirs, c.Node, want)
+		align(other, dirs, want)
+		if slices.EqualFunc(other, best, standsInFor) && isLaterSync(other, best) {
 			best = other
 			for i := range best {
 				best[i].ForInstant = best[i].Taken < ps[i].Taken
@@ -161,8 +163,8 @@ func lastCommonRound(s *store.Snapshot, ps []Promotion, pieces []Piece, want Cho
 	return best
 }
 
-// isLaterRound reports whether a shows one instant, and b either an earlier one, or several that begin no later.
-func isLaterRound(a, b []Promotion) bool {
+// isLaterSync reports whether a shows one instant, and b either an earlier one, or several that begin no later.
+func isLaterSync(a, b []Promotion) bool {
 	aTaken, aIsCommon := oldestOf(a)
 	bTaken, bIsCommon := oldestOf(b)
 	if bIsCommon {
@@ -194,17 +196,17 @@ func volumesOf(ps []Promotion) (group []*object.Volume) {
 }
 
 // align replaces the copies in ps with their states at the newest instant that all of them have. If there is no common
-// instant, it changes nothing. A piece that a user has named is never replaced, and so decides the instant.
-func align(ps []Promotion, pieces []Piece, want Choice) {
-	states := map[int][]Piece{} // the candidates for each promotion, by its index in ps
+// instant, it changes nothing. A data directory that a user has named is never replaced, and so decides the instant.
+func align(ps []Promotion, dirs []DataDir, want Choice) {
+	states := map[int][]DataDir{} // the candidates for each promotion, by its index in ps
 	var instants []int64
 	for i, p := range ps {
 		if !p.isStateOf(p.Volume) {
 			continue
 		}
-		states[i] = []Piece{p.Piece}
+		states[i] = []DataDir{p.DataDir}
 		if _, named := want.Data[p.Volume.Name]; !named {
-			states[i] = p.statesBefore(pieces)
+			states[i] = p.statesBefore(dirs)
 		}
 		for _, state := range states[i] {
 			instants = append(instants, state.Taken)
@@ -223,32 +225,32 @@ func align(ps []Promotion, pieces []Piece, want Choice) {
 		return
 	}
 	for i, own := range states {
-		ps[i].Piece, _ = stateAt(own, slices.Max(instants))
+		ps[i].DataDir, _ = stateAt(own, slices.Max(instants))
 	}
 }
 
 // takenWith is for a user who takes one volume back to older data, by the promotion named. It returns promotions that
-// take the group's other, intact volumes back to the same instant. A volume is left out if it has no piece of that
-// instant, or is being moved or removed.
-func takenWith(named Promotion, others []*object.Volume, pieces []Piece) (ps []Promotion) {
+// take the group's other, intact volumes back to the same instant. A volume is left out if it has no data directory of
+// that instant, or is being moved or removed.
+func takenWith(named Promotion, others []*object.Volume, dirs []DataDir) (ps []Promotion) {
 	for _, m := range others {
-		fitting := slices.DeleteFunc(slices.Clone(pieces), func(p Piece) bool { return !named.fits(m, &p) })
+		fitting := slices.DeleteFunc(slices.Clone(dirs), func(d DataDir) bool { return !named.fits(m, &d) })
 		isIdle := m.Move == nil && !m.Removing
-		if p, ok := stateAt(fitting, named.Taken); ok && isIdle {
-			ps = append(ps, Promotion{Volume: m, Piece: p})
+		if d, ok := stateAt(fitting, named.Taken); ok && isIdle {
+			ps = append(ps, Promotion{Volume: m, DataDir: d})
 		}
 	}
 	return ps
 }
 
-// fits reports whether o, a piece of the volume m, can be of the same instant as the piece that p promotes.
-func (p *Promotion) fits(m *object.Volume, o *Piece) bool {
-	isKept := func(piece *Piece, v *object.Volume) bool {
-		isOwnAside := piece.Role == Aside && piece.ID == v.ID && piece.Whole
-		return piece.isStateOf(v) || isOwnAside
+// fits reports whether o, a data directory of the volume m, can be of the same instant as the one that p promotes.
+func (p *Promotion) fits(m *object.Volume, o *DataDir) bool {
+	isKept := func(dir *DataDir, v *object.Volume) bool {
+		isOwnAside := dir.Role == Aside && dir.ID == v.ID && dir.Whole
+		return dir.isStateOf(v) || isOwnAside
 	}
 	isKeptOnSameNode := o.Node == p.Node && isKept(o, m)
-	if !isKeptOnSameNode || !isKept(&p.Piece, p.Volume) {
+	if !isKeptOnSameNode || !isKept(&p.DataDir, p.Volume) {
 		return false
 	}
 	// The caller compares the times of snapshots, but a former home has none: its Taken is 0. The volumes of a

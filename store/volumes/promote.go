@@ -15,8 +15,8 @@ import (
 type Promotion struct {
 	// Volume is the record before the promotion.
 	Volume *object.Volume
-	Piece
-	// ForInstant is set if a newer copy on another standby was passed over, because its round is unfinished.
+	DataDir
+	// ForInstant is set if a newer copy on another standby was passed over, because its sync is unfinished.
 	ForInstant bool
 }
 
@@ -24,7 +24,7 @@ type Promotion struct {
 type Choice struct {
 	// Node is the ID of the node with the data.
 	Node string
-	// Data has the handles of pieces, by the name of the volume that is to get each.
+	// Data has the handles of data directories, by the name of the volume that is to get each.
 	Data map[string]string
 	// Replace allows the choice to replace a home that works.
 	Replace bool
@@ -37,11 +37,11 @@ type Choice struct {
 // namesSource reports whether the user has named a node or particular data.
 func (c Choice) namesSource() bool { return c.Node != "" || len(c.Data) > 0 }
 
-// Promotions chooses among the pieces of the nodes that are up: one for v, and one on the same node
+// Promotions chooses among the data directories of the nodes that are up: one for v, and one on the same node
 // for each volume that tasks mount with v and that lacks its data, too. Copies are of one instant if
 // possible.
-func Promotions(s *store.Snapshot, v *object.Volume, pieces []Piece, want Choice) ([]Promotion, error) {
-	if err := promotable(s, v, pieces, want); err != nil {
+func Promotions(s *store.Snapshot, v *object.Volume, dirs []DataDir, want Choice) ([]Promotion, error) {
+	if err := promotable(s, v, dirs, want); err != nil {
 		return nil, err
 	}
 	var group, working []*object.Volume
@@ -52,17 +52,17 @@ func Promotions(s *store.Snapshot, v *object.Volume, pieces []Piece, want Choice
 		switch {
 		case recoversAlone && Lost(s, m):
 			// An old copy that a move has left must not decide the node for fresh ones. [Recover] chooses for m by itself.
-		case m == v, m.Home == v.Home && (want.Fenced || needsData(s, m, pieces)):
+		case m == v, m.Home == v.Home && (want.Fenced || needsData(s, m, dirs)):
 			group = append(group, m)
 		case m.Home == v.Home:
 			working = append(working, m)
 		}
 	}
-	best := bestNode(s, group, pieces, want)
+	best := bestNode(s, group, dirs, want)
 	if best == nil {
 		return nil, noDataError{noData(s, v, want)}
 	}
-	if best[0].Stays(s) && !needsData(s, v, pieces) {
+	if best[0].Stays(s) && !needsData(s, v, dirs) {
 		return nil, refuse("volume %s already uses that data, so there is nothing to promote", v.Name)
 	}
 	// The home is known to be behind, and the newer copy is out of reach. To go on with the home loses those
@@ -72,9 +72,9 @@ func Promotions(s *store.Snapshot, v *object.Volume, pieces []Piece, want Choice
 		return nil, refuse("the data of volume %s on %s is not its newest, and %s has a copy but is not up: bring that node back, or specify '--node %[2]s' to continue without that copy",
 			v.Name, NodeName(s, v.Home), NodeName(s, node))
 	}
-	best = atOneInstant(s, best, pieces, want)
+	best = atOneInstant(s, best, dirs, want)
 	if want.Replace {
-		best = append(best, takenWith(best[0], working, pieces)...)
+		best = append(best, takenWith(best[0], working, dirs)...)
 	}
 	return best, nil
 }
@@ -98,7 +98,7 @@ func absentWitness(s *store.Snapshot, v *object.Volume) string {
 func Usable(c object.VolumeCopy) bool { return c.Taken != 0 && !c.Ahead }
 
 // promotable refuses a promotion that is not needed, or that would leave two writers.
-func promotable(s *store.Snapshot, v *object.Volume, pieces []Piece, want Choice) error {
+func promotable(s *store.Snapshot, v *object.Volume, dirs []DataDir, want Choice) error {
 	home := NodeName(s, v.Home)
 	switch {
 	case v.Removing:
@@ -108,7 +108,7 @@ func promotable(s *store.Snapshot, v *object.Volume, pieces []Piece, want Choice
 	case Away(s, v.Home) && OnFailedDisk(s, v.Home, v.Name) == "":
 		// Its containers outlive its process, and nothing could stop them.
 		return refuse("volume %s is on %s, which is not connected, but not down: its tasks may still run and write. Start or unlock Skep on %[2]s, or switch that machine off", v.Name, home)
-	case needsData(s, v, pieces):
+	case needsData(s, v, dirs):
 		return nil
 	case !want.Replace:
 		// The home works, so a promotion would give up its latest writes for nothing.
@@ -118,8 +118,8 @@ func promotable(s *store.Snapshot, v *object.Volume, pieces []Piece, want Choice
 }
 
 // needsData reports whether a volume waits for a user's choice.
-func needsData(s *store.Snapshot, v *object.Volume, pieces []Piece) bool {
-	heldBack := slices.ContainsFunc(pieces, func(p Piece) bool { return p.Serves(v) && p.Shrinks })
+func needsData(s *store.Snapshot, v *object.Volume, dirs []DataDir) bool {
+	heldBack := slices.ContainsFunc(dirs, func(d DataDir) bool { return d.Serves(v) && d.Shrinks })
 	hasNone := Unused(v) || Lost(s, v)
 	disputed := v.Rival != "" || v.Doubt != "" || heldBack
 	return hasNone || disputed
@@ -141,27 +141,27 @@ func Away(s *store.Snapshot, node string) bool {
 	return ok && n.Status.State != swarm.NodeStateReady && n.Status.State != swarm.NodeStateDown
 }
 
-// eligible reports whether p, one of all pieces, may become the data of v.
-func eligible(s *store.Snapshot, v *object.Volume, p *Piece, all []Piece, want Choice) bool {
-	_, hasRecord := s.Volumes.Get(p.ID)
+// eligible reports whether d, one of all data directories, may become the data of v.
+func eligible(s *store.Snapshot, v *object.Volume, d *DataDir, all []DataDir, want Choice) bool {
+	_, hasRecord := s.Volumes.Get(d.ID)
 	handle, named := want.Data[v.Name]
-	inUseByAnother := p.ID != v.ID && hasRecord && p.Role != Aside
-	isByProduct := !slices.Contains([]Role{Home, Closed, Copy, Aside, Local}, p.Role)
-	isLocalVolume := p.Role == Aside || p.Role == Local
+	inUseByAnother := d.ID != v.ID && hasRecord && d.Role != Aside
+	isByProduct := !slices.Contains([]Role{Home, Closed, Copy, Aside, Local}, d.Role)
+	isLocalVolume := d.Role == Aside || d.Role == Local
 	worksBesideEarlier := besideEarlier(v) && !Lost(s, v)
-	isAvailable := p.Whole && !inUseByAnother
-	isOnHome := p.Serves(v) && p.Node == v.Home
-	hasDataOfName := p.Name == v.Name && !p.Empty
+	isAvailable := d.Whole && !inUseByAnother
+	isOnHome := d.Serves(v) && d.Node == v.Home
+	hasDataOfName := d.Name == v.Name && !d.Empty
 	switch {
-	case !isAvailable || OnFailedDisk(s, p.Node, v.Name) != "":
+	case !isAvailable || OnFailedDisk(s, d.Node, v.Name) != "":
 		return false
 	case named:
 		// A user may name any other data, but a local volume only if it has this volume's name.
-		mayBeNamed := p.Role != Local || p.Name == v.Name
-		return strings.EqualFold(handle, p.Handle()) && mayBeNamed
+		mayBeNamed := d.Role != Local || d.Name == v.Name
+		return strings.EqualFold(handle, d.Handle()) && mayBeNamed
 	case isOnHome && homeHasFailed(s, v):
 		return want.Node == v.Home // the leader has tried it, and goes on trying
-	case p.Serves(v):
+	case d.Serves(v):
 		// The volume's own data is the usual choice. But if the doubt is about an earlier volume's data, that
 		// is proposed instead, unless the user names the home.
 		return !worksBesideEarlier || want.Node == v.Home
@@ -172,20 +172,20 @@ func eligible(s *store.Snapshot, v *object.Volume, p *Piece, all []Piece, want C
 	}
 	// The rest was set aside, or is of an earlier volume. A user has left such data behind before,
 	// so it is proposed only on the node that was asked for, or if the volume has nothing better.
-	own := slices.DeleteFunc(slices.Clone(all), func(o Piece) bool {
+	own := slices.DeleteFunc(slices.Clone(all), func(o DataDir) bool {
 		isUsable := o.Serves(v) && o.Whole
 		onFailedHome := o.Node == v.Home && homeHasFailed(s, v)
 		return !isUsable || onFailedHome
 	})
-	allEmptied := v.Doubt == object.DoubtEmptied && !slices.ContainsFunc(own, func(o Piece) bool { return !o.Empty })
+	allEmptied := v.Doubt == object.DoubtEmptied && !slices.ContainsFunc(own, func(o DataDir) bool { return !o.Empty })
 	neverOpened := v.Home == "" || v.Origin != ""
 	hasNone := neverOpened || len(own) == 0 || allEmptied
 	// The record may be from the past, and the data may have gone on under another.
-	wentOn := slices.ContainsFunc(own, p.continues)
+	wentOn := slices.ContainsFunc(own, d.continues)
 	// A copy from before the first write is no better than what a volume of this name has had in a later swarm.
-	outdoesEmptyCopies := p.ID != v.ID && !slices.ContainsFunc(own, func(o Piece) bool {
+	outdoesEmptyCopies := d.ID != v.ID && !slices.ContainsFunc(own, func(o DataDir) bool {
 		isEmptyCopy := o.Role == Copy && o.Empty
-		return !isEmptyCopy || o.Taken >= p.Written
+		return !isEmptyCopy || o.Taken >= d.Written
 	})
 	hasNothingBetter := hasNone || wentOn || outdoesEmptyCopies
 	return want.Node != "" || hasNothingBetter
@@ -233,7 +233,7 @@ func (p *Promotion) Stays(s *store.Snapshot) bool {
 	return p.isHomeOf(v) && works
 }
 
-// origin returns how the node is to find the piece.
+// origin returns how the node is to find the data directory.
 func (p *Promotion) origin() (origin object.VolumeOrigin, source string) {
 	switch {
 	case p.Serves(p.Volume) && p.Role == Copy:
@@ -249,8 +249,8 @@ func (p *Promotion) origin() (origin object.VolumeOrigin, source string) {
 }
 
 // Promoted returns the record after a promotion. The former home's data is set aside once the new
-// one works, and so are the copies that may have more than the chosen piece.
-func Promoted(s *store.Snapshot, p Promotion, pieces []Piece) *object.Volume {
+// one works, and so are the copies that may have more than the chosen data directory.
+func Promoted(s *store.Snapshot, p Promotion, dirs []DataDir) *object.Volume {
 	v := object.Copy(p.Volume)
 	if p.Stays(s) {
 		if besideEarlier(v) {
@@ -259,7 +259,7 @@ func Promoted(s *store.Snapshot, p Promotion, pieces []Piece) *object.Volume {
 		}
 		// The user says that the home has lost its files on purpose. A copy that still has them is set
 		// aside, and a new one is made.
-		for _, o := range pieces {
+		for _, o := range dirs {
 			keepsLostFiles := o.Serves(v) && o.Shrinks
 			if c := CopyOn(v, o.Node); c != nil && keepsLostFiles {
 				c.Ahead = true
@@ -267,7 +267,7 @@ func Promoted(s *store.Snapshot, p Promotion, pieces []Piece) *object.Volume {
 		}
 		return v
 	}
-	passEpochs(v, pieces)
+	passEpochs(v, dirs)
 	origin, source := p.origin()
 	// The new epoch is above all that exist, so that no former home can pass for the present one.
 	Rehome(v, p.Node, origin)
@@ -286,11 +286,12 @@ func Promoted(s *store.Snapshot, p Promotion, pieces []Piece) *object.Volume {
 	return v
 }
 
-// passEpochs raises the epoch of v, a copy of a record, to that of its pieces. The record may be older than the disks.
-func passEpochs(v *object.Volume, pieces []Piece) {
-	for _, p := range pieces {
-		if p.Serves(v) {
-			v.Epoch = max(v.Epoch, p.Epoch)
+// passEpochs raises the epoch of v, a copy of a record, to that of its data directories. The record may be older than
+// the disks.
+func passEpochs(v *object.Volume, dirs []DataDir) {
+	for _, d := range dirs {
+		if d.Serves(v) {
+			v.Epoch = max(v.Epoch, d.Epoch)
 		}
 	}
 }

@@ -17,9 +17,9 @@ import (
 
 // Records returns the changed records that start the recovery: first those of the promoted, the restored and the empty
 // volumes, and then those of the [Recovery.Followers].
-func (r *Recovery) Records(s *store.Snapshot, pieces []Piece, now time.Time) (all []*object.Volume) {
+func (r *Recovery) Records(s *store.Snapshot, dirs []DataDir, now time.Time) (all []*object.Volume) {
 	for _, p := range r.Promotions {
-		v := Promoted(s, p, pieces)
+		v := Promoted(s, p, dirs)
 		// The best copy may be on another node than the rest of the group. It is promoted there, and then moves.
 		if v.Home != r.Node {
 			setMove(v, &object.VolumeMove{ID: ident.NewID(), To: r.Node, Phase: object.MoveCopying, Force: true, Started: now.UnixNano()})
@@ -37,7 +37,7 @@ func (r *Recovery) Records(s *store.Snapshot, pieces []Piece, now time.Time) (al
 	}
 	for _, v := range r.Empty {
 		v = object.Copy(v)
-		passEpochs(v, pieces)
+		passEpochs(v, dirs)
 		StartAnew(s, v, r.Node)
 		all = append(all, v)
 	}

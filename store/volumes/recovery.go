@@ -10,9 +10,9 @@ import (
 )
 
 // When the node with a volume's data, its home, is lost, a user runs "skep volume promote". A task needs all of its
-// volumes, so this must give data to each lost volume of the group that tasks mount together. Each gets its newest piece
-// (a directory on some node, such as a standby copy), or its backup if that is newer, or else an empty directory. This
-// file makes that plan, and recovered.go turns it into records.
+// volumes, so this must give data to each lost volume of the group that tasks mount together. Each gets its newest data
+// directory (such as a standby copy), or its backup if that is newer, or else an empty directory. This file makes that
+// plan, and recovered.go turns it into records.
 
 // Recovery is the plan that gives data to the lost volumes of a group.
 type Recovery struct {
@@ -40,7 +40,7 @@ type Fallback struct {
 	Err error
 }
 
-// noDataError is the refusal of a promotion for which no node has a piece.
+// noDataError is the refusal of a promotion for which no node has a data directory.
 type noDataError struct{ error }
 
 func (e noDataError) Unwrap() error { return e.error }
@@ -49,18 +49,18 @@ func isNoData(err error) bool { return errors.As(err, new(noDataError)) }
 
 // Recover plans the promotion of v's group. backups has the fallbacks of the lost volumes, by ID. The
 // volume v itself starts empty only if the user asks for that.
-func Recover(s *store.Snapshot, v *object.Volume, pieces []Piece, backups map[string]Fallback, want Choice) (*Recovery, error) {
-	if err := promotable(s, v, pieces, want); err != nil {
+func Recover(s *store.Snapshot, v *object.Volume, dirs []DataDir, backups map[string]Fallback, want Choice) (*Recovery, error) {
+	if err := promotable(s, v, dirs, want); err != nil {
 		return nil, err
 	}
 	if want.Empty && !Lost(s, v) {
 		return nil, refuse("volume %s still has its data, and only a new or a lost volume can start empty: to start over, remove its services, run 'docker volume rm %[1]s', and deploy again", v.Name)
 	}
-	r := &recovering{snap: s, usage: NewUsage(s), named: v, pieces: pieces, backups: backups, want: want}
+	r := &recovering{snap: s, usage: NewUsage(s), named: v, dirs: dirs, backups: backups, want: want}
 	if want.Empty {
-		r.pieces = slices.DeleteFunc(slices.Clone(pieces), func(p Piece) bool { return p.Name == v.Name })
+		r.dirs = slices.DeleteFunc(slices.Clone(dirs), func(d DataDir) bool { return d.Name == v.Name })
 	}
-	if err := r.choosePieces(); err != nil {
+	if err := r.chooseDataDirs(); err != nil {
 		return nil, err
 	}
 	for _, m := range r.lost() {
@@ -81,12 +81,12 @@ type recovering struct {
 	usage *Usage
 	// named is the volume that the user has asked to promote.
 	named   *object.Volume
-	pieces  []Piece
+	dirs    []DataDir
 	backups map[string]Fallback
 	want    Choice
-	// noPieceErr says why no piece was found for the named volume. It is reported only if no backup
-	// takes the piece's place.
-	noPieceErr error
+	// noDataDirErr says why no data directory was found for the named volume. It is reported only if no backup
+	// takes its place.
+	noDataDirErr error
 }
 
 // lost returns the volumes of the group that need data, and are not getting any already.
@@ -98,18 +98,18 @@ func (r *recovering) lost() []*object.Volume {
 	})
 }
 
-// choosePieces picks the pieces to promote, and with them a provisional node. It starts from the named
-// volume. If that has no piece, it starts from the first other lost volume that has one.
-func (r *recovering) choosePieces() error {
-	promotions, err := Promotions(r.snap, r.named, r.pieces, r.want)
+// chooseDataDirs picks the data directories to promote, and with them a provisional node. It starts from the named
+// volume. If that has no data directory, it starts from the first other lost volume that has one.
+func (r *recovering) chooseDataDirs() error {
+	promotions, err := Promotions(r.snap, r.named, r.dirs, r.want)
 	_, dataIsNamed := r.want.Data[r.named.Name]
 	mayUseBackup := isNoData(err) && !dataIsNamed && Lost(r.snap, r.named)
 	switch {
 	case mayUseBackup:
-		r.noPieceErr = err
+		r.noDataDirErr = err
 		for _, m := range r.lost()[1:] { // the first is the named volume
-			// The error is ignored, because chooseSource handles each volume that gets no piece here.
-			promotions, _ = Promotions(r.snap, m, r.pieces, r.want)
+			// The error is ignored, because chooseSource handles each volume that gets no data directory here.
+			promotions, _ = Promotions(r.snap, m, r.dirs, r.want)
 			if len(promotions) > 0 {
 				break
 			}
@@ -124,7 +124,7 @@ func (r *recovering) choosePieces() error {
 	return nil
 }
 
-// chooseSource decides whether the lost volume m gets a piece, its backup, or an empty directory.
+// chooseSource decides whether the lost volume m gets a data directory, its backup, or an empty directory.
 func (r *recovering) chooseSource(m *object.Volume) error {
 	isNamed := m == r.named
 	if isNamed && r.want.Empty {
@@ -135,7 +135,7 @@ func (r *recovering) chooseSource(m *object.Volume) error {
 	if i < 0 && !isNamed {
 		// Its copy may be on another node than the group's other copies. That happens with copies made
 		// before an upgrade, and while the standbys move to another node.
-		elsewhere, err := Promotions(r.snap, m, r.pieces, Choice{})
+		elsewhere, err := Promotions(r.snap, m, r.dirs, Choice{})
 		if err == nil {
 			i = len(r.Promotions)
 			r.Promotions = append(r.Promotions, elsewhere[0])
@@ -144,7 +144,7 @@ func (r *recovering) chooseSource(m *object.Volume) error {
 		}
 	}
 	if i < 0 {
-		return r.chooseWithoutPiece(m)
+		return r.chooseWithoutDataDir(m)
 	}
 	backup := r.backups[m.ID].Backup
 	if backup == nil || !r.prefersBackup(backup, &r.Promotions[i]) {
@@ -153,7 +153,7 @@ func (r *recovering) chooseSource(m *object.Volume) error {
 	r.alignWithout(r.Promotions[i])
 	// A newer copy may have been passed over so that all volumes show one instant. The backup would give that
 	// up as well, and lose more. An empty copy may only repeat a loss, so the backup still beats that.
-	if alone := bestNode(r.snap, []*object.Volume{m}, r.pieces, Choice{}); alone != nil {
+	if alone := bestNode(r.snap, []*object.Volume{m}, r.dirs, Choice{}); alone != nil {
 		p := alone[0]
 		isOwnCopy := p.Role == Copy && p.Serves(m)
 		hasNewerData := !p.Empty && p.Taken >= backup.Taken
@@ -176,11 +176,11 @@ func (r *recovering) alignWithout(leaving Promotion) {
 	if len(rest) == 0 {
 		return
 	}
-	again := bestNode(r.snap, volumesOf(rest), r.pieces, Choice{})
+	again := bestNode(r.snap, volumesOf(rest), r.dirs, Choice{})
 	if again == nil {
 		return
 	}
-	again = atOneInstant(r.snap, again, r.pieces, Choice{})
+	again = atOneInstant(r.snap, again, r.dirs, Choice{})
 	if oldest, _ := oldestOf(again); oldest <= leaving.Taken || !slices.EqualFunc(again, rest, standsInFor) {
 		return
 	}
@@ -189,17 +189,17 @@ func (r *recovering) alignWithout(leaving Promotion) {
 	}
 }
 
-// chooseWithoutPiece is chooseSource for a volume for which no piece was found.
-func (r *recovering) chooseWithoutPiece(m *object.Volume) error {
+// chooseWithoutDataDir is chooseSource for a volume for which no data directory was found.
+func (r *recovering) chooseWithoutDataDir(m *object.Volume) error {
 	isNamed := m == r.named
 	fallback := r.backups[m.ID]
 	backup := fallback.Backup
 	namesNode := isNamed && r.want.Node != ""
 	isDump := backup != nil && backup.Dump
 	switch {
-	case namesNode && r.hasPieceElsewhere():
+	case namesNode && r.hasDataDirElsewhere():
 		// The user wants a copy but has named the wrong node. A restore would be a surprise.
-		return r.noPieceErr
+		return r.noDataDirErr
 	case fallback.Err != nil:
 		// The unreadable target may have a backup, so only the user may give the data up.
 		return refuse("%v. No node that is up has a copy of it. To continue without its data, run: skep volume promote %s --empty", fallback.Err, m.Name)
@@ -208,7 +208,7 @@ func (r *recovering) chooseWithoutPiece(m *object.Volume) error {
 	case backup != nil:
 		r.Restores = append(r.Restores, Restoration{Volume: m, Backup: *backup})
 	case isNamed:
-		return refuse("%v. To continue without its data, run: skep volume promote %s --empty", r.noPieceErr, m.Name)
+		return refuse("%v. To continue without its data, run: skep volume promote %s --empty", r.noDataDirErr, m.Name)
 	default:
 		// No data of this volume is within reach, and the tasks cannot start without a directory for it.
 		r.Empty = append(r.Empty, m)
@@ -216,13 +216,13 @@ func (r *recovering) chooseWithoutPiece(m *object.Volume) error {
 	return nil
 }
 
-// hasPieceElsewhere reports whether the named volume could be promoted if the user had named no node.
-func (r *recovering) hasPieceElsewhere() bool {
-	_, err := Promotions(r.snap, r.named, r.pieces, Choice{})
+// hasDataDirElsewhere reports whether the named volume could be promoted if the user had named no node.
+func (r *recovering) hasDataDirElsewhere() bool {
+	_, err := Promotions(r.snap, r.named, r.dirs, Choice{})
 	return err == nil
 }
 
-// prefersBackup reports whether a volume should get its backup instead of the piece p. The backup must be
+// prefersBackup reports whether a volume should get its backup instead of the data that p promotes. The backup must be
 // usable and newer, and never overrides a node or data that the user has named.
 func (r *recovering) prefersBackup(backup *object.Backup, p *Promotion) bool {
 	v := p.Volume
@@ -236,8 +236,8 @@ func (r *recovering) prefersBackup(backup *object.Backup, p *Promotion) bool {
 			return false
 		}
 		// Loading a dump discards whatever the load writes to the service's other volumes. If there are
-		// such volumes, a piece with files is the safer choice.
-		user, _ := TrialUser(r.snap, v)
+		// such volumes, a data directory with files is the safer choice.
+		user, _ := RestoreTestUser(r.snap, v)
 		if !p.Empty && len(AlsoWritten(r.snap, v, user)) > 0 {
 			return false
 		}
@@ -248,7 +248,7 @@ func (r *recovering) prefersBackup(backup *object.Backup, p *Promotion) bool {
 		onlyBackupHasData := p.Empty && backup.Size > 0
 		return v.Doubt == object.DoubtBackup || onlyBackupHasData
 	}
-	homeWrittenSince := slices.ContainsFunc(r.pieces, func(home Piece) bool {
+	homeWrittenSince := slices.ContainsFunc(r.dirs, func(home DataDir) bool {
 		hasNewerData := !home.Empty && home.Written > backup.Taken
 		return home.isHomeOf(v) && hasNewerData
 	})
@@ -256,8 +256,8 @@ func (r *recovering) prefersBackup(backup *object.Backup, p *Promotion) bool {
 		// The backup is only an earlier state of the home, and p has already been preferred to the home.
 		return false
 	}
-	pieceTime := cmp.Or(p.Taken, p.Written)
-	return pieceTime != 0 && backup.Taken > pieceTime
+	dirTime := cmp.Or(p.Taken, p.Written)
+	return dirTime != 0 && backup.Taken > dirTime
 }
 
 // canLoadDump reports whether v has a restore command, and a service in which to run it.
@@ -265,25 +265,25 @@ func (r *recovering) canLoadDump(v *object.Volume) bool {
 	return OptionsOf(v).Restore != "" && len(r.usage.Users(v)) > 0
 }
 
-// chooseNode settles the node for the group's tasks. It keeps the node of the promoted pieces unless that
+// chooseNode settles the node for the group's tasks. It keeps the node of the promoted data directories unless that
 // node cannot run the tasks.
 func (r *recovering) chooseNode() error {
 	r.Node = cmp.Or(r.Node, r.want.Node)
-	hasPieces := len(r.Promotions) > 0
-	staysOnHome := hasPieces && r.Promotions[0].Volume.Home == r.Node
+	hasDataDirs := len(r.Promotions) > 0
+	staysOnHome := hasDataDirs && r.Promotions[0].Volume.Home == r.Node
 	isPlaced := r.want.namesSource() || staysOnHome
 	switch {
-	case hasPieces && slices.ContainsFunc(r.Followers(r.snap), r.usage.Uncopied):
+	case hasDataDirs && slices.ContainsFunc(r.Followers(r.snap), r.usage.Uncopied):
 		// A working volume without copies may be too large to follow while the tasks wait, so the data comes to it.
 		r.Node = r.Followers(r.snap)[0].Home
 		return nil
-	case hasPieces && isPlaced:
+	case hasDataDirs && isPlaced:
 		return nil // the data stays where the user has chosen it, or where the tasks ran before
 	case r.want.Node != "":
 		return r.checkNode(r.Node)
 	}
 
-	// Try the node of the pieces first, then the nodes of the volumes that work or are being restored, so
+	// Try the node of the data directories first, then the nodes of the volumes that work or are being restored, so
 	// that those need not move. The old home and the node with the fewest volumes come last.
 	preferred := []string{r.Node}
 	for _, m := range r.usage.Group(r.named) {
@@ -304,7 +304,7 @@ func (r *recovering) chooseNode() error {
 			return nil
 		}
 	}
-	if hasPieces {
+	if hasDataDirs {
 		// No node can run the tasks now. The data is safe where it is, and the pending tasks show the reason.
 		return nil
 	}

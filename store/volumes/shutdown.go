@@ -11,15 +11,15 @@ import (
 	"skep/store/object"
 )
 
-// A home whose machine ends in order hands its volumes over: their tasks stop, and each standby gets a last round. The
+// A home whose machine ends in order hands its volumes over: their tasks stop, and each standby gets a last sync. The
 // leader does that, and the home waits for it. This file has what both must agree on.
 
 const (
 	// rebootWait is how long a home that has handed its volumes over is expected back, unless an option says otherwise.
 	rebootWait = 5 * time.Minute
-	// lastRoundTries is for how long a last round may fail before the machine ends without it.
-	lastRoundTries = 15 * time.Second
-	// moveWait is how long after the last round a machine waits for the move to begin. An election may come first.
+	// lastSyncTries is for how long a last sync may fail before the machine ends without it.
+	lastSyncTries = 15 * time.Second
+	// moveWait is how long after the last sync a machine waits for the move to begin. An election may come first.
 	moveWait = 15 * time.Second
 )
 
@@ -37,7 +37,7 @@ func (d *Shutdown) Lacks(v *object.Volume, c *object.VolumeCopy) bool {
 	return c == nil || d.Stopped[v.ID] == 0 || c.Taken < d.Stopped[v.ID]
 }
 
-// Moves reports whether v is to move to a standby after the last round: it would fail over without waiting for its home.
+// Moves reports whether v is to move to a standby after the last sync: it would fail over without waiting for its home.
 // A move needs no lease.
 func (d *Shutdown) Moves(u *Usage, v *object.Volume) bool {
 	p := u.Protection(v)
@@ -64,9 +64,9 @@ func (d *Shutdown) awaits(s *store.Snapshot, usage *Usage, v *object.Volume, now
 	}
 	stopped := d.Stopped[v.ID]
 	for _, c := range v.Copies {
-		keepsFailing := stopped != 0 && c.Error != "" && c.Tried > stopped+int64(lastRoundTries)
-		needsRound := takesLastRound(s, v, c) && d.Lacks(v, &c)
-		if needsRound && !keepsFailing {
+		keepsFailing := stopped != 0 && c.Error != "" && c.Tried > stopped+int64(lastSyncTries)
+		needsSync := takesLastSync(s, v, c) && d.Lacks(v, &c)
+		if needsSync && !keepsFailing {
 			return true
 		}
 	}
@@ -83,15 +83,15 @@ func (d *Shutdown) awaits(s *store.Snapshot, usage *Usage, v *object.Volume, now
 	})
 }
 
-// covers reports whether a last round of v can be sent.
+// covers reports whether a last sync of v can be sent.
 func (d *Shutdown) covers(v *object.Volume) bool {
 	_, listed := d.Stopped[v.ID]
 	isHealthy := v.Error == "" && !v.Removing
 	return listed && Opened(v) && isHealthy
 }
 
-// takesLastRound reports whether a shutdown waits for a copy. A first round may take hours.
-func takesLastRound(s *store.Snapshot, v *object.Volume, c object.VolumeCopy) bool {
+// takesLastSync reports whether a shutdown waits for a copy. A first sync may take hours.
+func takesLastSync(s *store.Snapshot, v *object.Volume, c object.VolumeCopy) bool {
 	n, member := s.Nodes.Get(c.Node)
 	// A node that has not reached a new leader yet is worth the wait.
 	reachable := member && n.Status.State != swarm.NodeStateDown && object.NodeReasonOf(n.Status) != object.NodeAway
@@ -99,10 +99,10 @@ func takesLastRound(s *store.Snapshot, v *object.Volume, c object.VolumeCopy) bo
 	return reachable && isWholeStandby && OnFailedDisk(s, c.Node, v.Name) == ""
 }
 
-// HandsOver reports whether a node is the home of a volume whose standby would get a last round.
+// HandsOver reports whether a node is the home of a volume whose standby would get a last sync.
 func HandsOver(s *store.Snapshot, node string) bool {
 	for v := range s.Volumes.All() {
-		if v.Home == node && slices.ContainsFunc(v.Copies, func(c object.VolumeCopy) bool { return takesLastRound(s, v, c) }) {
+		if v.Home == node && slices.ContainsFunc(v.Copies, func(c object.VolumeCopy) bool { return takesLastSync(s, v, c) }) {
 			return true
 		}
 	}

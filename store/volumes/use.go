@@ -84,8 +84,8 @@ func Mounts(t *object.Task, id string) bool {
 
 // Halted reports whether the tasks of a volume have to stop, and no others may start.
 func Halted(v *object.Volume) bool {
-	inLastRound := v.Move != nil && (v.Move.Phase == object.MoveStopping || v.Move.Phase == object.MoveSent)
-	return v.Removing || v.Rival != "" || inLastRound
+	inLastSync := v.Move != nil && (v.Move.Phase == object.MoveStopping || v.Move.Phase == object.MoveSent)
+	return v.Removing || v.Rival != "" || inLastSync
 }
 
 // Outdated reports whether an assigned task has to stop because of its volumes: one is halted, or

@@ -69,7 +69,7 @@ func dataRoutes() map[string]route {
 		},
 		"POST /skep/volumes/{name}/data/{id}/discard": {
 			summary: "Delete data that a node has set aside",
-			returns: jsonOf[api.Piece](),
+			returns: jsonOf[api.DataDir](),
 		},
 		"POST /skep/volumes/{name}/backup": {
 			summary: "Start a backup of a volume",
@@ -93,7 +93,7 @@ func dataRoutes() map[string]route {
 		},
 		"GET /skep/volume-data": {
 			summary: "List the data of volumes on all nodes",
-			returns: jsonOf[api.Pieces](),
+			returns: jsonOf[api.DataDirs](),
 		},
 		"GET /skep/volume-holders": {
 			summary: "List the nodes that have local volumes with the given names",

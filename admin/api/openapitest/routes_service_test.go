@@ -27,16 +27,16 @@ func serviceRoutes() map[string]route {
 		},
 		"GET /skep/problems/accepted": {
 			summary: "List the acknowledged problems",
-			returns: jsonOf[[]problems.Accepted](),
+			returns: jsonOf[[]problems.Acknowledgement](),
 		},
 		"POST /skep/problems/accepted": {
 			summary: "Acknowledge a warning",
-			takes:   jsonOf[problems.AcceptRequest](),
-			returns: jsonOf[problems.Accepted](),
+			takes:   jsonOf[problems.AcknowledgeRequest](),
+			returns: jsonOf[problems.Acknowledgement](),
 		},
 		"DELETE /skep/problems/accepted/{problem}": {
 			summary: "Remove the acknowledgement of a problem",
-			returns: jsonOf[problems.Accepted](),
+			returns: jsonOf[problems.Acknowledgement](),
 		},
 		"GET /skep/overview": {
 			summary: "Follow the records that the dashboard shows",

@@ -89,8 +89,17 @@ func implements[I any](t reflect.Type) bool {
 	return reflect.PointerTo(t).Implements(reflect.TypeFor[I]())
 }
 
+// publishedNames has the schemas whose names differ from those of their Go types. Clients that are generated from the
+// description name their own types after the schemas, so a schema's name must not change.
+var publishedNames = map[string]string{
+	"api.DataDir":                 "api.Piece",
+	"api.DataDirs":                "api.Pieces",
+	"problems.AcknowledgeRequest": "problems.AcceptRequest",
+	"problems.Acknowledgement":    "problems.Accepted",
+}
+
 func (g *schemas) reference(t reflect.Type) *schema {
-	name := t.String()
+	name := cmp.Or(publishedNames[t.String()], t.String())
 	if other, seen := g.types[name]; !seen {
 		g.types[name] = t // first, because a type may contain itself
 		g.named[name] = g.ofStruct(t)

@@ -15,7 +15,7 @@ import (
 )
 
 // discard returns skep volume discard. When a volume's data is replaced, or all of it suddenly disappears, nodes
-// keep the earlier data in a separate directory. This command deletes one such directory, an [api.Piece].
+// keep the earlier data in a separate directory. This command deletes one such directory, an [api.DataDir].
 func (c commands) discard() *cobra.Command {
 	var yes bool
 	cmd := &cobra.Command{
@@ -38,20 +38,20 @@ copies are not changed.`,
 // runDiscard shows the user which data the ID names, and deletes it once they agree. The server decides whether that
 // data may be deleted.
 func (c commands) runDiscard(ctx context.Context, name, id string, yes bool) error {
-	var all api.Pieces
+	var all api.DataDirs
 	if err := c.get(ctx, "/skep/volume-data", &all); err != nil {
 		return err
 	}
-	// A piece that is only Recorded is on a node that has not answered, so it cannot be deleted now.
-	i := slices.IndexFunc(all.Pieces, func(p api.Piece) bool { return p.Volume == name && !p.Recorded && strings.EqualFold(p.ID, id) })
+	// A data directory that is only Recorded is on a node that has not answered, so it cannot be deleted now.
+	i := slices.IndexFunc(all.Pieces, func(d api.DataDir) bool { return d.Volume == name && !d.Recorded && strings.EqualFold(d.ID, id) })
 	if i < 0 {
 		return fmt.Errorf("no node that is up has data of volume %s with the ID %s; run 'skep volume ls --all'", name, id)
 	}
-	p := all.Pieces[i]
-	c.say("The data %s of volume %s is on %s (%s). Once deleted, it cannot be brought back.", p.ID, name, p.Node, summary(all.Now, p))
+	d := all.Pieces[i]
+	c.say("The data %s of volume %s is on %s (%s). Once deleted, it cannot be brought back.", d.ID, name, d.Node, summary(all.Now, d))
 	if err := c.confirm("Delete it?", yes); err != nil {
 		return err
 	}
-	var deleted api.Piece
+	var deleted api.DataDir
 	return explain(apiclient.Post(ctx, c.docker.Client(), path(name, "data/"+url.PathEscape(id)+"/discard"), struct{}{}, &deleted))
 }

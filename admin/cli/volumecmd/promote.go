@@ -92,7 +92,7 @@ func (c commands) runPromote(ctx context.Context, name string, o promoteOptions)
 	if err = c.confirm("Promote?", o.yes); err != nil {
 		return err
 	}
-	isEarlier := func(p api.Promotion) bool { return p.Data != nil && p.Data.Kind == api.PieceEarlier }
+	isEarlier := func(p api.Promotion) bool { return p.Data != nil && p.Data.Kind == api.DataDirEarlier }
 	if slices.ContainsFunc(proposal.Copies, isEarlier) {
 		c.say("Reconstructing the earlier state of the volume. This takes as long as copying the volume.")
 	}
@@ -120,7 +120,7 @@ func (c commands) awaitGroup(ctx context.Context, proposal api.Promotions, node 
 		// The node may already be the home. The epoch rises when the volume's data is replaced.
 		err := c.awaitHome(ctx, f.Volume, node, f.Epoch)
 		// If the backup cannot be restored, older data on a node that answers may still help.
-		i := slices.IndexFunc(f.Others, func(o api.Piece) bool { return !o.Recorded })
+		i := slices.IndexFunc(f.Others, func(o api.DataDir) bool { return !o.Recorded })
 		if err != nil && f.Backup != nil && i >= 0 {
 			return fmt.Errorf("%w. To continue with the volume's older data, run: skep volume promote %s --node %s", err, f.Volume, apiclient.Printable(f.Others[i].Node))
 		}
@@ -201,7 +201,7 @@ func (c commands) explainPromotion(now time.Time, p api.Promotion) {
 }
 
 // explainOthers lists the data on other nodes that the proposal passes over.
-func (c commands) explainOthers(now time.Time, others []api.Piece) {
+func (c commands) explainOthers(now time.Time, others []api.DataDir) {
 	for _, o := range others {
 		if !o.Recorded {
 			c.say("  Not chosen: %s on %s (%s).", o.ID, o.Node, summary(now, o))
@@ -212,11 +212,11 @@ func (c commands) explainOthers(now time.Time, others []api.Piece) {
 }
 
 // summary describes a directory with data of a volume in a few words.
-func summary(now time.Time, p api.Piece) string {
-	if p.LastWrite.IsZero() {
-		return string(p.Kind)
+func summary(now time.Time, d api.DataDir) string {
+	if d.LastWrite.IsZero() {
+		return string(d.Kind)
 	}
-	return string(p.Kind) + ", " + size(p.Size) + ", last written " + api.Age(now, p.LastWrite) + " ago"
+	return string(d.Kind) + ", " + size(d.Size) + ", last written " + api.Age(now, d.LastWrite) + " ago"
 }
 
 // offerNewer tells a user who is about to restore a backup that a promotion would give newer data.

@@ -136,14 +136,14 @@ func (c commands) restoreAside(ctx context.Context, name string, refusal error) 
 // survivor returns a node that answers and has usable files of a volume: as its home, as a standby (a copy that is
 // kept up to date), or left behind by a move. It returns "" if there is none.
 func (c commands) survivor(ctx context.Context, name string) (node string, err error) {
-	var all api.Pieces
+	var all api.DataDirs
 	if err = c.get(ctx, "/skep/volume-data", &all); err != nil {
 		return "", err
 	}
-	for _, p := range all.Pieces {
-		serves := p.Kind == api.PieceHome || p.Kind == api.PieceStandby || p.Kind == api.PieceLeftBehind
-		if p.Volume == name && serves && p.Whole && p.Files != 0 && !p.Recorded {
-			return p.Node, nil
+	for _, d := range all.Pieces {
+		serves := d.Kind == api.DataDirHome || d.Kind == api.DataDirStandby || d.Kind == api.DataDirLeftBehind
+		if d.Volume == name && serves && d.Whole && d.Files != 0 && !d.Recorded {
+			return d.Node, nil
 		}
 	}
 	return "", nil

@@ -71,8 +71,8 @@ func (s restored) answer(conn net.Conn) {
 	case r.Method != http.MethodGet:
 		http.Error(w, `{"message":"a restore was asked for"}`, http.StatusConflict)
 	case r.URL.Path == "/skep/volume-data" && !time.Now().Before(s.arrives):
-		piece := api.Piece{Volume: "pg", Node: "late", Kind: api.PieceLeftBehind, Whole: true, Files: 1}
-		if json.NewEncoder(w).Encode(api.Pieces{Pieces: []api.Piece{piece}}) != nil {
+		dir := api.DataDir{Volume: "pg", Node: "late", Kind: api.DataDirLeftBehind, Whole: true, Files: 1}
+		if json.NewEncoder(w).Encode(api.DataDirs{Pieces: []api.DataDir{dir}}) != nil {
 			return
 		}
 	default:

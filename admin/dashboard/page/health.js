@@ -56,7 +56,7 @@ export function problems(all) {
     shown.length < all.length && h('li', h('button', { onclick: () => setParam('problems', 'all') }, `Show all ${all.length}`)));
 }
 
-export const accepted = (all) => all?.length > 0 && h('ul.card.problems.accepted', all.map((a) => h('li',
+export const acknowledged = (all) => all?.length > 0 && h('ul.card.problems.acknowledged', all.map((a) => h('li',
   h('div', a.What, h('p', `Acknowledged by ${a.By} until ${a.Until ? new Date(a.Until).toLocaleString() : 'it changes'}`)),
   h('code', `skep status unack ${a.ID}`))));
 

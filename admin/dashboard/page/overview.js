@@ -2,7 +2,7 @@
 
 import { h } from './dom.js';
 import { compare, contains, count, distinct } from './format.js';
-import { accepted, problems, replicas, summary, updates } from './health.js';
+import { acknowledged, problems, replicas, summary, updates } from './health.js';
 import { lossSummary } from './iflost.js';
 import { choice, empty, meters, nodeBadges, search, serviceLink, shape } from './parts.js';
 import { href, param, setParam } from './route.js';
@@ -21,7 +21,7 @@ export default function overview() {
   return [
     summary(nodes, services),
     problems(status().Problems),
-    accepted(status().Accepted),
+    acknowledged(status().Accepted),
     updates(services),
     filters(nodes, services),
     h('.board', { 'data-dense': !named },

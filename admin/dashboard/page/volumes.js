@@ -23,7 +23,7 @@ import { volumeActions } from './volumeactions.js';
  * @property {Copy[]} Copies
  * @property {Backup} [Backup]
  * @property {{Restore: boolean, To: string, Done: number, Total: number}} [Move]
- * @typedef {object} Piece
+ * @typedef {object} DataDir
  * @property {string} ID
  * @property {string} Volume
  * @property {string} NodeID
@@ -64,7 +64,7 @@ function allData() {
   if (!param('data')) return h('p', 'Lists every data directory of the swarm volumes: live data, copies, mirrors, and old data that was replaced or left behind. ', ask);
   const { value, error } = fetched('/skep/volume-data', param('data'));
   if (!value) return failure(error) || empty('The nodes are measuring…');
-  /** @type {Record<string, (p: Piece) => unknown>} */
+  /** @type {Record<string, (p: DataDir) => unknown>} */
   const columns = {
     Volume: (p) => p.Volume,
     Node: (p) => nodeLink(p.NodeID),
@@ -73,13 +73,13 @@ function allData() {
     'Last write': (p) => p.LastWrite && when(new Date(p.LastWrite)),
     'To use it as the volume data': (p) => p.Whole && !p.Recorded && p.Kind !== 'home' && command(skep('volume', 'promote', p.Volume, '--data', p.ID)),
   };
-  /** @type {Piece[]} */
-  const pieces = value.Pieces;
+  /** @type {DataDir[]} */
+  const dirs = value.Pieces;
   /** @type {{Node: string, Why: string}[]} */
   const unheard = value.Unheard ?? [];
   return [
     unheard.map((u) => failure(`Node ${u.Node} may have more data, but could not be queried: ${u.Why}.`)),
-    table(pieces.filter((p) => contains(p.Volume, param('q'))), columns, 'No node has data of a matching volume.'),
+    table(dirs.filter((p) => contains(p.Volume, param('q'))), columns, 'No node has data of a matching volume.'),
     h('p', ask),
   ];
 }

@@ -70,9 +70,9 @@ type MonitorAPI struct {
 func (a *MonitorAPI) Routes() []admin.Route {
 	return []admin.Route{
 		a.Router.Read("GET /skep/problems", a.listProblems),
-		a.Router.Read("GET /skep/problems/accepted", a.listAccepted),
-		a.Router.Write(admin.Operator, "POST /skep/problems/accepted", a.accept),
-		a.Router.Write(admin.Operator, "DELETE /skep/problems/accepted/{problem}", a.unaccept),
+		a.Router.Read("GET /skep/problems/accepted", a.listAcknowledgements),
+		a.Router.Write(admin.Operator, "POST /skep/problems/accepted", a.acknowledge),
+		a.Router.Write(admin.Operator, "DELETE /skep/problems/accepted/{problem}", a.unacknowledge),
 		a.Router.Read("GET /skep/overview", a.followOverview),
 		a.Router.Read("GET /skep/services/{id}/history", a.serviceHistory),
 		a.Router.Read("GET /skep/services/{id}/usage", a.serviceUsage),

@@ -115,7 +115,7 @@ func (v *viewer) event(ctx context.Context, ch store.Changes, status overview.St
 	}
 	all := problems.All(f)
 	status.Problems = problems.Open(all)
-	status.Accepted = slices.DeleteFunc(problems.Acceptances(f, all), func(a problems.Accepted) bool { return a.Absent })
+	status.Accepted = slices.DeleteFunc(problems.Acknowledgements(f, all), func(a problems.Acknowledgement) bool { return a.Absent })
 	others := swarm.Tables()
 	if others["status"] = (overview.Table{"": status}); status.Unavailable == "" {
 		others["loads"] = v.api.loads.Table()

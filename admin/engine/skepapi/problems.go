@@ -19,7 +19,7 @@ import (
 	"skep/store/volumes"
 )
 
-// listProblems replies with the problems of the node and its swarm that nobody has accepted.
+// listProblems replies with the problems of the node and its swarm that nobody has acknowledged.
 func (a *MonitorAPI) listProblems(w http.ResponseWriter, r *http.Request) error {
 	return httpapi.WriteJSON(w, http.StatusOK, problems.Find(a.Facts(r.Context(), a.State.Info(r.Context()))))
 }
@@ -70,7 +70,7 @@ func (a *MonitorAPI) addState(f *problems.Facts, brief bool) {
 		}
 	}
 	if c := s.Cluster(); c != nil {
-		f.Accepted = c.Accepted
+		f.Acknowledged = c.Acknowledged
 	}
 	f.Nodes = swarmstate.ListOf(s.Nodes.All(), func(*object.Node) bool { return true }, func(n *object.Node) swarm.Node {
 		shown := n.Shown()

@@ -27,11 +27,11 @@ type ListBackups func(ctx context.Context, node string, target []byte, volume st
 type API struct {
 	*Editor
 	Router *httpapi.Router
-	// Pieces may be nil. Then the records stand in for the nodes.
-	Pieces ListPieces
-	// Discard and Prepare may be nil if Pieces is.
-	Discard DiscardPiece
-	Prepare PreparePiece
+	// DataDirs may be nil. Then the records stand in for the nodes.
+	DataDirs ListDataDirs
+	// Discard and Prepare may be nil if DataDirs is.
+	Discard DiscardDataDir
+	Prepare PrepareDataDir
 	// ChooseHome may be nil. Then a volume gets its home only with its first task.
 	ChooseHome ChooseHome
 }
@@ -43,7 +43,7 @@ func (a *API) Routes() []admin.Route {
 	restore.DryRun = admin.DryRunField
 	return []admin.Route{
 		a.Router.Read("GET /skep/volumes", a.list),
-		a.Router.Read("GET /skep/volume-data", a.listPieces),
+		a.Router.Read("GET /skep/volume-data", a.listDataDirs),
 		a.Router.Read("GET "+api.VolumeHoldersPath, a.listHolders),
 		a.Router.Read("GET"+one, a.inspect),
 		a.Router.Read("GET"+one+"/backups", a.listBackups),

@@ -139,7 +139,7 @@ func (q restoration) loader(s *store.Snapshot, e *volumes.Edit) (string, error) 
 	}
 	v := e.New
 	command := volumes.OptionsOf(v).Restore
-	user, used := volumes.TrialUser(s, v)
+	user, used := volumes.RestoreTestUser(s, v)
 	const dump = "this backup of volume %s is the output of its dump command, "
 	const asFile = ", or get the dump as a file with --as NEWNAME"
 	hasIntactHome := v.Home != "" && !volumes.Lost(s, v)

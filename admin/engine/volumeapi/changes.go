@@ -46,7 +46,7 @@ func (a *API) adopt(w http.ResponseWriter, r *http.Request) error {
 // takeover returns the plan that gives a volume without data the earlier data on a node. It is nil
 // if the volume has data, or the node has none.
 func (a *API) takeover(ctx context.Context, s *store.Snapshot, name, node string, options map[string]string) func(*store.Snapshot) (*volumes.Edit, error) {
-	pieces := a.survey(ctx, s, Measured{Name: name}).pieces
+	dirs := a.survey(ctx, s, Measured{Name: name}).dirs
 	plan := func(s *store.Snapshot) (*volumes.Edit, error) {
 		e, err := editOrCreate(s, name)
 		if err != nil {
@@ -55,11 +55,11 @@ func (a *API) takeover(ctx context.Context, s *store.Snapshot, name, node string
 		if !volumes.Unused(e.New) {
 			return nil, conflict("volume %s is already a swarm volume: see 'skep volume ls'", name)
 		}
-		ps, err := volumes.Promotions(s, e.New, pieces, volumes.Choice{Node: node})
+		ps, err := volumes.Promotions(s, e.New, dirs, volumes.Choice{Node: node})
 		if err != nil {
 			return nil, err
 		}
-		e.New = volumes.Promoted(s, ps[0], pieces)
+		e.New = volumes.Promoted(s, ps[0], dirs)
 		return e, cmp.Or(volumes.CheckCompanions(s, e.New, claimsOn(s, name)), e.SetOptions(withOptions(e.New.Options, options)))
 	}
 	if _, err := plan(s); err != nil {

@@ -28,26 +28,26 @@ func (a *API) clone(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	pieces := a.survey(ctx, s, Measured{}).pieces
-	p, err := findPiece(pieces, r.PathValue("name"), r.PathValue("id"))
+	dirs := a.survey(ctx, s, Measured{}).dirs
+	d, err := findDataDir(dirs, r.PathValue("name"), r.PathValue("id"))
 	if err != nil {
 		return err
 	}
-	edit, err := planClone(s, p, req.Name, pieces)
+	edit, err := planClone(s, d, req.Name, dirs)
 	if err != nil {
 		return err
 	}
-	key, err := a.Prepare(ctx, p.Node, p.Key, edit.New.ID, req.Name)
+	key, err := a.Prepare(ctx, d.Node, d.Key, edit.New.ID, req.Name)
 	if err != nil {
-		return fmt.Errorf("copy the data on %s: %w", volumes.NodeName(s, p.Node), err)
+		return fmt.Errorf("copy the data on %s: %w", volumes.NodeName(s, d.Node), err)
 	}
 	edit.New.Source = key
 	err = a.edit(ctx, func(s *store.Snapshot) (*volumes.Edit, error) {
-		_, err := planClone(s, p, req.Name, pieces) // the name may have been taken meanwhile
+		_, err := planClone(s, d, req.Name, dirs) // the name may have been taken meanwhile
 		return &volumes.Edit{New: object.Copy(edit.New)}, err
 	})
 	if errdefs.IsConflict(err) || errdefs.IsPermissionDenied(err) { // after any other error, the record may have been written
-		err = errors.Join(err, a.Discard(context.WithoutCancel(ctx), p.Node, key))
+		err = errors.Join(err, a.Discard(context.WithoutCancel(ctx), d.Node, key))
 	}
 	if err != nil {
 		return err
@@ -56,21 +56,21 @@ func (a *API) clone(w http.ResponseWriter, r *http.Request) error {
 	return a.inspect(w, r)
 }
 
-// planClone returns the new volume for a copy of p, without its Source.
-func planClone(s *store.Snapshot, p volumes.Piece, name string, pieces []volumes.Piece) (*volumes.Edit, error) {
+// planClone returns the new volume for a copy of d, without its Source.
+func planClone(s *store.Snapshot, d volumes.DataDir, name string, dirs []volumes.DataDir) (*volumes.Edit, error) {
 	e, err := volumes.Create(name, nil)
 	switch {
 	case err != nil:
 		return nil, err
-	case !isKept(p):
-		return nil, conflict("cannot clone copy %s of volume %s, whose kind is %q: only an earlier state, or data that was set aside, can be cloned", p.Handle(), p.Name, kindOf(s, &p))
-	case volumes.Named(s, name) != nil, slices.ContainsFunc(pieces, func(o volumes.Piece) bool { return o.Volume == name }):
+	case !isKept(d):
+		return nil, conflict("cannot clone copy %s of volume %s, whose kind is %q: only an earlier state, or data that was set aside, can be cloned", d.Handle(), d.Name, kindOf(s, &d))
+	case volumes.Named(s, name) != nil, slices.ContainsFunc(dirs, func(o volumes.DataDir) bool { return o.Volume == name }):
 		return nil, conflict("volume %s already exists: choose another name", name)
 	}
-	e.New = volumes.Settle(e.New, p.Node, object.OriginKept)
+	e.New = volumes.Settle(e.New, d.Node, object.OriginKept)
 	volumes.Choose(s, e.New)
 	return e, errors.Join(checkEdit(s, e), volumes.CheckCompanions(s, e.New, claimsOn(s, name)))
 }
 
-// isKept reports whether p is an earlier state, or data that was set aside.
-func isKept(p volumes.Piece) bool { return p.Role == volumes.Earlier || p.Role == volumes.Aside }
+// isKept reports whether d is an earlier state, or data that was set aside.
+func isKept(d volumes.DataDir) bool { return d.Role == volumes.Earlier || d.Role == volumes.Aside }

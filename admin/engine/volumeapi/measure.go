@@ -34,15 +34,15 @@ func (a *API) measure(ctx context.Context, s *store.Snapshot, list []api.Volume)
 	var g errgroup.Group
 	g.SetLimit(remote.Parallel)
 	for node, byID := range byHome {
-		if a.Pieces == nil || !volumes.Up(s, node) {
+		if a.DataDirs == nil || !volumes.Up(s, node) {
 			continue
 		}
 		g.Go(func() error {
-			pieces, err := a.Pieces(ctx, node, Measured{HomesFor: measureTime})
-			for _, p := range pieces {
-				isMeasuredHome := p.Role == volumes.Home && p.Size >= 0
-				if v := byID[p.ID]; v != nil && isMeasuredHome {
-					v.Size, v.Files = p.Size, p.Files
+			dirs, err := a.DataDirs(ctx, node, Measured{HomesFor: measureTime})
+			for _, d := range dirs {
+				isMeasuredHome := d.Role == volumes.Home && d.Size >= 0
+				if v := byID[d.ID]; v != nil && isMeasuredHome {
+					v.Size, v.Files = d.Size, d.Files
 				}
 			}
 			return err

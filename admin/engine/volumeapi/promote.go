@@ -14,7 +14,7 @@ import (
 )
 
 // A volume's data is on one node, its home. If that node is lost, "skep volume promote" makes other data the
-// volume's: a directory on some node (a "piece"), a backup, or nothing at all. Volumes that tasks mount together (a
+// volume's: a data directory on some node, a backup, or nothing at all. Volumes that tasks mount together (a
 // "group") must be on one node, so they are promoted together.
 //
 // A promotion can lose writes, so it takes two requests. proposePromotions returns a plan, which the client shows to
@@ -54,9 +54,9 @@ func (a *API) proposePromotions(w http.ResponseWriter, r *http.Request) error {
 	found := a.survey(ctx, s, measuredFor(s, edit.New))
 	var backups map[string]volumes.Fallback
 	if reply.Group {
-		backups = a.fallbacks(ctx, s, edit.New, found.pieces, want)
+		backups = a.fallbacks(ctx, s, edit.New, found.dirs, want)
 	}
-	plan, err := planFor(reply.Group)(s, edit.New, found.pieces, backups, want)
+	plan, err := planFor(reply.Group)(s, edit.New, found.dirs, backups, want)
 	isUnknown := edit.Old == nil && !want.Replace
 	if err != nil && isUnknown {
 		// The volume has no record, and the planner found no data to create one from. "Not found" is the clearer error.
@@ -86,7 +86,7 @@ func measuredFor(s *store.Snapshot, v *object.Volume) Measured {
 }
 
 // planner is [volumes.Recover].
-type planner func(*store.Snapshot, *object.Volume, []volumes.Piece, map[string]volumes.Fallback, volumes.Choice) (*volumes.Recovery, error)
+type planner func(*store.Snapshot, *object.Volume, []volumes.DataDir, map[string]volumes.Fallback, volumes.Choice) (*volumes.Recovery, error)
 
 // planFor returns the planner for a client. A client of an earlier version does not set group. It cannot
 // show restores or empty volumes for its user to confirm, so its plan only promotes data that nodes have.
@@ -94,8 +94,8 @@ func planFor(group bool) planner {
 	if group {
 		return volumes.Recover
 	}
-	return func(s *store.Snapshot, v *object.Volume, pieces []volumes.Piece, _ map[string]volumes.Fallback, want volumes.Choice) (*volumes.Recovery, error) {
-		ps, err := volumes.Promotions(s, v, pieces, want)
+	return func(s *store.Snapshot, v *object.Volume, dirs []volumes.DataDir, _ map[string]volumes.Fallback, want volumes.Choice) (*volumes.Recovery, error) {
+		ps, err := volumes.Promotions(s, v, dirs, want)
 		if err != nil {
 			return nil, err
 		}
@@ -162,17 +162,17 @@ func (a *API) promote(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	// The pieces are measured as for the proposal, because their last writes take part in the choice.
+	// The data directories are measured as for the proposal, because their last writes take part in the choice.
 	var measured Measured
 	if req.Group {
 		measured = measuredFor(s, edit.New)
 	}
-	pieces := a.survey(ctx, s, measured).pieces
+	dirs := a.survey(ctx, s, measured).dirs
 	var backups map[string]volumes.Fallback
 	if req.Group {
-		backups = a.fallbacks(ctx, s, edit.New, pieces, choiceOf(name, req))
+		backups = a.fallbacks(ctx, s, edit.New, dirs, choiceOf(name, req))
 	}
-	plan, err := confirmedPlan(s, edit.New, pieces, backups, req)
+	plan, err := confirmedPlan(s, edit.New, dirs, backups, req)
 	// If nothing works that a failed build could spoil, the activation builds: it may delete other states for room.
 	var in standIns
 	if err == nil && (req.Replace || plan.StopsTask(s)) {
@@ -181,7 +181,7 @@ func (a *API) promote(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	err = a.State.Change(ctx, func(_ *store.Snapshot, tx *store.Tx) error { return applyPromotion(tx, name, pieces, backups, req, in) })
+	err = a.State.Change(ctx, func(_ *store.Snapshot, tx *store.Tx) error { return applyPromotion(tx, name, dirs, backups, req, in) })
 	if err != nil {
 		return err
 	}
@@ -214,18 +214,18 @@ func choiceOf(name string, req api.Promotions) volumes.Choice {
 
 // applyPromotion plans the promotion again on the transaction's snapshot, checks the plan against the confirmed
 // proposal req, and writes the records. A volume of which only data is left gets a new record.
-func applyPromotion(tx *store.Tx, name string, pieces []volumes.Piece, backups map[string]volumes.Fallback, req api.Promotions, in standIns) error {
+func applyPromotion(tx *store.Tx, name string, dirs []volumes.DataDir, backups map[string]volumes.Fallback, req api.Promotions, in standIns) error {
 	s := tx.Base()
 	edit, err := editOrCreate(s, name)
 	if err != nil {
 		return err
 	}
-	plan, err := confirmedPlan(s, edit.New, pieces, backups, req)
+	plan, err := confirmedPlan(s, edit.New, dirs, backups, req)
 	if err != nil {
 		return err
 	}
 	in.applyTo(plan)
-	for _, v := range plan.Records(s, pieces, time.Now()) {
+	for _, v := range plan.Records(s, dirs, time.Now()) {
 		hasRecord := v.ID != edit.New.ID || edit.Old != nil
 		if hasRecord {
 			tx.Update(v)
@@ -241,8 +241,8 @@ func applyPromotion(tx *store.Tx, name string, pieces []volumes.Piece, backups m
 }
 
 // confirmedPlan plans the promotion of v, and fails unless the result is what the user has agreed to in req.
-func confirmedPlan(s *store.Snapshot, v *object.Volume, pieces []volumes.Piece, backups map[string]volumes.Fallback, req api.Promotions) (*volumes.Recovery, error) {
-	plan, err := planFor(req.Group)(s, v, pieces, backups, choiceOf(v.Name, req))
+func confirmedPlan(s *store.Snapshot, v *object.Volume, dirs []volumes.DataDir, backups map[string]volumes.Fallback, req api.Promotions) (*volumes.Recovery, error) {
+	plan, err := planFor(req.Group)(s, v, dirs, backups, choiceOf(v.Name, req))
 	if err != nil {
 		return nil, err
 	}

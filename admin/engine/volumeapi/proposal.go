@@ -23,21 +23,20 @@ import (
 // When the node with a volume's data (its home) is lost, "skep volume promote" replaces that data with a copy, a
 // backup or nothing. Package store/volumes plans this for the volume's whole group, which is the volumes that tasks
 // mount together. This file finds the backups that the plan may use, and turns the plan into the proposal that the
-// user confirms, with a note on everything that could surprise them. A "piece" is a directory with volume data on a
-// node.
+// user confirms, with a note on everything that could surprise them.
 
 // fallbacks returns the best backup of each lost volume of v's group, by volume ID. It skips a volume whose copies
 // are all at least as new as its last backup, so that an unreachable backup target does not delay the usual
 // promotion.
-func (a *API) fallbacks(ctx context.Context, s *store.Snapshot, v *object.Volume, pieces []volumes.Piece, want volumes.Choice) map[string]volumes.Fallback {
+func (a *API) fallbacks(ctx context.Context, s *store.Snapshot, v *object.Volume, dirs []volumes.DataDir, want volumes.Choice) map[string]volumes.Fallback {
 	all := map[string]volumes.Fallback{}
 	for _, member := range volumes.NewUsage(s).Group(v) {
-		copies := slices.DeleteFunc(slices.Clone(pieces), func(p volumes.Piece) bool {
-			reachable := volumes.Up(s, p.Node) && volumes.OnFailedDisk(s, p.Node, member.Name) == ""
-			isCompleteCopy := p.Serves(member) && p.Taken != 0 && p.Node != member.Home
+		copies := slices.DeleteFunc(slices.Clone(dirs), func(d volumes.DataDir) bool {
+			reachable := volumes.Up(s, d.Node) && volumes.OnFailedDisk(s, d.Node, member.Name) == ""
+			isCompleteCopy := d.Serves(member) && d.Taken != 0 && d.Node != member.Home
 			return !isCompleteCopy || !reachable
 		})
-		older := func(p volumes.Piece) bool { return member.Backup.Last != nil && p.Taken < member.Backup.Last.Taken }
+		older := func(d volumes.DataDir) bool { return member.Backup.Last != nil && d.Taken < member.Backup.Last.Taken }
 		backupMayBeNewest := len(copies) == 0 || slices.ContainsFunc(copies, older)
 		givenUp := want.Empty && member == v
 		canBeRestored := member.Target != "" && volumes.Lost(s, member)
@@ -84,7 +83,7 @@ func describeRecovery(proposal *api.Promotions, s *store.Snapshot, v *object.Vol
 	}
 	addFill := func(member *object.Volume, b *api.VolumeBackup) {
 		proposal.Fills = append(proposal.Fills, api.Fill{
-			Volume: member.Name, Backup: b, Size: member.Size, Files: member.Files, Epoch: member.Epoch, Others: otherPieces(s, member, "", f), Unreached: unreached(s, member),
+			Volume: member.Name, Backup: b, Size: member.Size, Files: member.Files, Epoch: member.Epoch, Others: otherDataDirs(s, member, "", f), Unreached: unreached(s, member),
 		})
 	}
 	for _, r := range plan.Restores {
@@ -126,8 +125,8 @@ func untouchedNotes(untouched []*object.Volume) (notes []string) {
 func promotionView(s *store.Snapshot, p volumes.Promotion, f inventory) api.Promotion {
 	v := p.Volume
 	out := api.Promotion{
-		Volume: v.Name, Node: volumes.NodeName(s, p.Node), NodeID: p.Node, Data: new(pieceView(s, &p.Piece)), Stays: p.Stays(s),
-		Others: otherPieces(s, v, p.Handle(), f), Unreached: unreached(s, v),
+		Volume: v.Name, Node: volumes.NodeName(s, p.Node), NodeID: p.Node, Data: new(dataDirView(s, &p.DataDir)), Stays: p.Stays(s),
+		Others: otherDataDirs(s, v, p.Handle(), f), Unreached: unreached(s, v),
 	}
 	if p.Serves(v) {
 		out.Taken = instant(p.Taken)
@@ -144,13 +143,14 @@ func unreached(s *store.Snapshot, v *object.Volume) string {
 	return ""
 }
 
-// otherPieces returns the usable pieces of v that the user could choose instead of the one with the handle chosen.
-func otherPieces(s *store.Snapshot, v *object.Volume, chosen string, f inventory) (list []api.Piece) {
-	for _, o := range f.pieces {
+// otherDataDirs returns the usable data directories of v that the user could choose instead of the one with the handle
+// chosen.
+func otherDataDirs(s *store.Snapshot, v *object.Volume, chosen string, f inventory) (list []api.DataDir) {
+	for _, o := range f.dirs {
 		isCandidate := o.Whole && o.Role != volumes.Mirror && o.Role != volumes.Earlier
 		isAlternative := o.Name == v.Name && o.Handle() != chosen
 		if isCandidate && isAlternative {
-			view := pieceView(s, &o)
+			view := dataDirView(s, &o)
 			_, view.Recorded = f.unheard[o.Node]
 			list = append(list, view)
 		}

@@ -204,7 +204,7 @@ func BenchmarkVolumeFailover(b *testing.B) {
 	}
 }
 
-// BenchmarkVolumeCommits runs pgbench with a round every 10 s and without copies, in turns.
+// BenchmarkVolumeCommits runs pgbench with a sync every 10 s and without copies, in turns.
 func BenchmarkVolumeCommits(b *testing.B) {
 	w := newStanding(b)
 	w.db.run("pgbench", "--initialize", "--quiet", "--scale="+strconv.Itoa(max(10 / *shrink, 1)))

@@ -17,8 +17,8 @@ import (
 // The flags of BenchmarkVolumeDatabase.
 var (
 	sizes      = flag.String("gigabytes", "0.5,5", "the sizes of the database")
-	roundCount = flag.Int("rounds", 30, "how many rounds are measured")
-	every      = flag.Duration("every", 10*time.Second, "the interval of the rounds")
+	syncCount  = flag.Int("syncs", 30, "how many syncs are measured")
+	every      = flag.Duration("every", 10*time.Second, "the interval of the syncs")
 	fileSystem = flag.String("fs", "ext4", "the home's file system: ext4, or xfs or btrfs in a preallocated file")
 	idleFiles  = flag.Int("idle-files", 200_000, "the files of the second volume; 0 leaves it out")
 	fullSpeed  = flag.Duration("full-speed", time.Minute, "how long clients without a pause run; 0 leaves them out")
@@ -29,7 +29,7 @@ const (
 	diskRate = 125 << 20
 
 	// fillTable makes pages of three rows that do not compress, with room for an update. It is one transaction,
-	// which with wal_level=minimal writes each page once. A vacuum would write them all again during the rounds.
+	// which with wal_level=minimal writes each page once. A vacuum would write them all again during the syncs.
 	fillTable = `DROP TABLE IF EXISTS bulk;
 CREATE TABLE bulk (id int PRIMARY KEY, n int, filler bytea) WITH (fillfactor = 80, autovacuum_enabled = false);
 DO $$ DECLARE noise bytea := (SELECT string_agg(sha512(int4send(i)), '') FROM generate_series(1, 250000) i); BEGIN
@@ -45,13 +45,13 @@ INSERT INTO bulk SELECT i, 0, substr(noise, (random() * 15e6)::int + 1, 1900) FR
 func BenchmarkVolumeDatabase(b *testing.B) {
 	for size := range strings.SplitSeq(*sizes, ",") {
 		gigabytes, err := strconv.ParseFloat(size, 64)
-		if err != nil || gigabytes <= 0 || *roundCount < 1 {
-			b.Fatalf("-gigabytes %s -rounds %d: want positive numbers", size, *roundCount)
+		if err != nil || gigabytes <= 0 || *syncCount < 1 {
+			b.Fatalf("-gigabytes %s -syncs %d: want positive numbers", size, *syncCount)
 		}
 		b.Run(size+"GB", func(b *testing.B) {
 			d := newLargeDatabase(b, gigabytes)
 			d.measureAlone()
-			d.measureRounds()
+			d.measureSyncs()
 			d.measureFullSpeed("copied")
 			d.db.query("CHECKPOINT") // or a failover would replay all that those clients wrote
 			if *idleFiles > 0 {
@@ -140,13 +140,13 @@ func (d largeDatabase) measureAlone() {
 	d.limitDisks()
 	stop := d.updateRows()
 	began := time.Now()
-	time.Sleep(min(time.Duration(*roundCount)**every, time.Minute))
+	time.Sleep(min(time.Duration(*syncCount)**every, time.Minute))
 	d.reportCommits("alone", began)
 	stop()
 	d.measureFullSpeed("alone")
 }
 
-func (d largeDatabase) measureRounds() {
+func (d largeDatabase) measureSyncs() {
 	if *fileSystem != "ext4" {
 		d.moveTo(pg, "mgr3")
 		d.db.query(fmt.Sprintf(warmUp, d.rows))
@@ -155,8 +155,8 @@ func (d largeDatabase) measureRounds() {
 	defer d.updateRows()()
 	began := time.Now()
 	d.skep().Run("volume", "update", pg, "-o", "copies=2", "-o", "every="+every.String(), "-o", "failover=auto")
-	// The second round still has all that was written during the first copy.
-	first := d.watchRounds(pg, "shop_db", 2)
+	// The second sync still has all that was written during the first copy.
+	first := d.watchSyncs(pg, "shop_db", 2)
 	d.report(first.longestFreeze().Seconds(), "first-freeze-s")
 	d.report(time.Since(began).Seconds(), "first-rounds-s")
 
@@ -169,7 +169,7 @@ func (d largeDatabase) measureRounds() {
 	}
 	before := d.traffic(roles)
 	began = time.Now()
-	seen := d.watchRounds(pg, "shop_db", *roundCount)
+	seen := d.watchSyncs(pg, "shop_db", *syncCount)
 	count := float64(max(seen.copied+seen.failed, 1))
 	for counter, after := range d.traffic(roles) {
 		d.report(float64(after-before[counter])/1e6/count, counter+"-MB")
@@ -177,7 +177,7 @@ func (d largeDatabase) measureRounds() {
 	d.reportCommits("copied", began)
 	d.report(time.Since(began).Seconds()/count, "interval-s")
 	d.report(seen.longestFreeze().Seconds(), "freeze-s")
-	d.report(float64(*roundCount-seen.copied), "failed-rounds")
+	d.report(float64(*syncCount-seen.copied), "failed-rounds")
 }
 
 // measureIdleFiles adds a volume on the database's home, in which a task appends to one file among many.
@@ -195,8 +195,8 @@ awk -v n=$0 'BEGIN { for (i = 0; i < n; i++) { f = int(i / 100) "/" i; print i >
 	began := time.Now()
 	d.skep().Run("volume", "update", "idle", "-o", "copies=2", "-o", "every="+every.String())
 	d.awaitCopy("idle", began)
-	count := min(*roundCount, 10)
-	seen := d.watchRounds("idle", "idle", count)
+	count := min(*syncCount, 10)
+	seen := d.watchSyncs("idle", "idle", count)
 	d.report(seen.longestFreeze().Seconds(), "idle-freeze-s")
 	d.report(float64(count-seen.copied), "idle-failed-rounds")
 }

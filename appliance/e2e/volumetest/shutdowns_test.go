@@ -31,7 +31,7 @@ func TestShutdown_DatabasesLoseNoAcknowledgedWrite(t *testing.T) {
 				home.Start(t)
 				return loss{}
 			})
-			// After a power cut, the checks get a copy that ordinary rounds have made under writes.
+			// After a power cut, the checks get a copy that ordinary syncs have made under writes.
 			s.survive(func(home *nodetest.Node) loss {
 				for range 3 {
 					s.awaitCopy("data", time.Now())

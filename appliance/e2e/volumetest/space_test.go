@@ -53,7 +53,7 @@ func (s server) awaitSetAside() {
 }
 
 // settledSpace returns the space of the volume in the swarm, without data that is set aside, as a multiple of its size. It
-// first writes to the database, and waits for a few rounds, so that the standby has finished its work.
+// first writes to the database, and waits for a few syncs, so that the standby has finished its work.
 func (s server) settledSpace(when string) float64 {
 	s.tb.Helper()
 	s.awaitAnswer()
@@ -97,7 +97,7 @@ func spaceByKind(dir string) map[string]int64 {
 	used, seen := map[string]int64{}, map[uint64]bool{}
 	_ = filepath.Walk(dir, func(path string, info fs.FileInfo, err error) error {
 		if err != nil || info.IsDir() {
-			return nil //nolint:nilerr // rounds go on, and remove their scratch files
+			return nil //nolint:nilerr // syncs go on, and remove their scratch files
 		}
 		stat := info.Sys().(*syscall.Stat_t)
 		if !seen[stat.Ino] {

@@ -8,23 +8,23 @@ import (
 
 // After faults, "skep status" may go on showing warnings although the swarm works again, for example about data that
 // Skep has kept for the user. These steps of the random test clear them as an operator would: they discard such data,
-// or accept the warning. Each first calls mend, which repairs all faults. w.desk is the manager at which commands are
-// typed.
+// or acknowledge the warning. Each first calls mend, which repairs all faults. w.desk is the manager at which commands
+// are typed.
 
 const (
-	discardedIsGone = "discarded data is gone, and nothing else"
-	clonesAreWhole  = "kept data becomes a new volume, and the task goes on"
-	acceptedIsQuiet = "an accepted warning is no problem"
+	discardedIsGone     = "discarded data is gone, and nothing else"
+	clonesAreWhole      = "kept data becomes a new volume, and the task goes on"
+	acknowledgedIsQuiet = "an acknowledged warning is no problem"
 )
 
-// piece is a line of skep volume ls --all.
-type piece struct {
+// dataDir is a line of skep volume ls --all.
+type dataDir struct {
 	ID, Volume, Kind string
 	Whole            bool
 }
 
-func (w *walk) pieces() ([]piece, error) {
-	reply, err := get[struct{ Pieces []piece }](w, w.desk, "/skep/volume-data")
+func (w *walk) dirs() ([]dataDir, error) {
+	reply, err := get[struct{ Pieces []dataDir }](w, w.desk, "/skep/volume-data")
 	return reply.Pieces, err
 }
 
@@ -35,8 +35,8 @@ func discard(w *walk, args []string) error {
 	if err := mend(w, nil); err != nil {
 		return err
 	}
-	all, _ := w.pieces() // without a list there is nothing to choose
-	i := slices.IndexFunc(all, func(p piece) bool {
+	all, _ := w.dirs() // without a list there is nothing to choose
+	i := slices.IndexFunc(all, func(p dataDir) bool {
 		ofStack := p.Volume == volumeOf(args[0]) || p.Volume == spoolOf(args[0])
 		return ofStack && (p.Kind == "set aside" || p.Kind == "before a loss")
 	})
@@ -48,7 +48,7 @@ func discard(w *walk, args []string) error {
 		return nil
 	}
 	return w.await(returnTime, func() error {
-		left, err := w.pieces()
+		left, err := w.dirs()
 		if slices.Contains(left, p) {
 			return violated(discardedIsGone, "%s of %s is still listed", p.ID, p.Volume)
 		}
@@ -62,8 +62,8 @@ func clone(w *walk, args []string) error {
 		return err
 	}
 	volume := volumeOf(args[0])
-	all, _ := w.pieces() // without a list there is nothing to choose
-	all = slices.DeleteFunc(all, func(p piece) bool {
+	all, _ := w.dirs() // without a list there is nothing to choose
+	all = slices.DeleteFunc(all, func(p dataDir) bool {
 		return p.Volume != volume || !p.Whole || !slices.Contains([]string{"earlier", "set aside", "before a loss"}, p.Kind)
 	})
 	if len(all) == 0 {
@@ -72,7 +72,7 @@ func clone(w *walk, args []string) error {
 	w.checked++
 	p, name, serving := all[len(w.done)%len(all)], fmt.Sprint("check", w.checked), w.ledger.latest(volume)
 	if out, ok := w.runWithin(patience, w.desk, "volume", "clone", volume, p.ID, name); !ok {
-		if left, _ := w.pieces(); !slices.Contains(left, p) {
+		if left, _ := w.dirs(); !slices.Contains(left, p) {
 			return nil // earlier states are thinned out all the time
 		}
 		return violated(clonesAreWhole, "%s of %s: %s", p.ID, volume, out)
@@ -86,8 +86,8 @@ func clone(w *walk, args []string) error {
 	return w.removeChecked(name)
 }
 
-// mayAccept is false in the simulated world, whose API cannot accept problems.
-func mayAccept(w *walk, _ []string) bool {
+// mayAcknowledge is false in the simulated world, whose API cannot acknowledge problems.
+func mayAcknowledge(w *walk, _ []string) bool {
 	if !atDesk(w, nil) || len(w.outdated()) > 0 {
 		return false
 	}
@@ -95,8 +95,9 @@ func mayAccept(w *walk, _ []string) bool {
 	return err == nil
 }
 
-// accept accepts a warning, and takes that back, since the other oracles need to see every problem.
-func accept(w *walk, _ []string) error {
+// acknowledge runs "skep status ack" for a warning, and takes that back, since the other oracles need to see every
+// problem.
+func acknowledge(w *walk, _ []string) error {
 	if err := mend(w, nil); err != nil {
 		return err
 	}
@@ -112,7 +113,7 @@ func accept(w *walk, _ []string) error {
 	err := w.await(returnTime, func() error {
 		now, listErr := w.problems()
 		if slices.ContainsFunc(now, func(p problem) bool { return p.ID == id }) {
-			return violated(acceptedIsQuiet, "status still has %v", all[i])
+			return violated(acknowledgedIsQuiet, "status still has %v", all[i])
 		}
 		return listErr
 	})

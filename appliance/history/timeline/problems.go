@@ -148,7 +148,7 @@ func (w *problemWatch) observe(l look) (changed []record) {
 			delete(w.ended, key)
 			o = nil
 		}
-		if o == nil && p.Accepted == nil && len(w.open) < maxOpen {
+		if o == nil && p.Acknowledged == nil && len(w.open) < maxOpen {
 			o = &openProblem{record: spanOf(p, l, w.ended[key])}
 			w.open[key] = o
 			changed = append(changed, o.record)

@@ -71,7 +71,7 @@ func TestHandOver(t *testing.T) {
 			t.Parallel()
 			s := simulateFailover(t, *first, func(s *swarmed) {
 				s.storage.reliable.Store(true)
-				time.Sleep(time.Minute) // for the rounds that have failed so far
+				time.Sleep(time.Minute) // for the syncs that have failed so far
 				runner := func() int { return slices.IndexFunc(s.workers, func(w *worker) bool { return len(w.running()) > 0 }) }
 				home := runner()
 				before := s.workers[home].running()

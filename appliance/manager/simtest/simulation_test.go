@@ -63,7 +63,7 @@ func TestSimulation(t *testing.T) {
 type bugs struct {
 	leaky bool // managers send all nodes all secrets
 	hasty bool // nodes say that they have programmed what they are yet to
-	lazy  bool // the last round of a move sends nothing
+	lazy  bool // the last sync of a move sends nothing
 }
 
 func TestSimulation_Catches(t *testing.T) {

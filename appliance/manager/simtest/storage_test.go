@@ -29,7 +29,7 @@ type storage struct {
 
 	mu   sync.Mutex
 	dirs map[slot]*directoryOf
-	// mirrors has the snapshots that were taken for later rounds of a group.
+	// mirrors has the snapshots that were taken for later syncs of a group.
 	mirrors map[slot]directoryOf
 	aside   []*directoryOf
 	backups [][]int
@@ -224,8 +224,8 @@ func (st *storage) activate(node string, ref volumerpc.Ref, origin object.Volume
 	return nil
 }
 
-// read returns what a round sends.
-func (st *storage) read(r volumerpc.Round) (*directoryOf, error) {
+// read returns what a sync sends.
+func (st *storage) read(r volumerpc.SyncRequest) (*directoryOf, error) {
 	d := st.dirs[slot{node: r.From, volume: r.ID}]
 	if d == nil || d.Ref != r.Ref || d.Role == volumerpc.Copy || r.Mode == volumerpc.Final && d.Role != volumerpc.Closed {
 		return nil, errors.New("the source has no such home")
@@ -246,8 +246,8 @@ func (st *storage) read(r volumerpc.Round) (*directoryOf, error) {
 	return sent, nil
 }
 
-// receive ends a round.
-func (st *storage) receive(r volumerpc.Round, sent *directoryOf) error {
+// receive ends a sync.
+func (st *storage) receive(r volumerpc.SyncRequest, sent *directoryOf) error {
 	at := slot{node: r.To, volume: r.ID}
 	old := st.dirs[at]
 	if old != nil && (old.Role != volumerpc.Copy || old.Epoch > r.Epoch || old.Taken > sent.Taken) {
@@ -256,7 +256,7 @@ func (st *storage) receive(r volumerpc.Round, sent *directoryOf) error {
 	if st.s.bugs.lazy && r.Mode == volumerpc.Final && old != nil {
 		sent.data = old.data
 	}
-	st.replace(at, sent, "a round")
+	st.replace(at, sent, "a sync")
 	st.did[string(r.Mode)]++
 	return nil
 }

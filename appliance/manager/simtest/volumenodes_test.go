@@ -108,7 +108,7 @@ func (n volumeNodes) Close(ctx context.Context, node string, ref volumerpc.Ref) 
 	return n.change(ctx, "close", node, ref, volumerpc.Home, func(_ slot, d *directoryOf) { d.Role = volumerpc.Closed })
 }
 
-func (n volumeNodes) Copy(ctx context.Context, r volumerpc.Round, _ volumerpc.Progress) (res volumerpc.Result, err error) {
+func (n volumeNodes) Copy(ctx context.Context, r volumerpc.SyncRequest, _ volumerpc.Progress) (res volumerpc.Result, err error) {
 	if r.Mode == volumerpc.Dry {
 		return res, n.call(ctx, r.To, 500*time.Millisecond, func() error { return nil })
 	}
@@ -124,7 +124,7 @@ func (n volumeNodes) Copy(ctx context.Context, r volumerpc.Round, _ volumerpc.Pr
 		res.Taken = sent.Taken
 		err = n.call(ctx, r.To, 1500*time.Millisecond, func() error { return n.receive(r, sent) })
 	}
-	n.s.trace.Log("%s: %s round of %s/%d from %s to %s: %v", n.leader, r.Mode, r.Name, r.Epoch, r.From, r.To, err)
+	n.s.trace.Log("%s: %s sync of %s/%d from %s to %s: %v", n.leader, r.Mode, r.Name, r.Epoch, r.From, r.To, err)
 	return res, err
 }
 
@@ -171,11 +171,11 @@ func (n volumeNodes) Unpack(ctx context.Context, node string, ref volumerpc.Ref,
 	})
 }
 
-func (n volumeNodes) Load(ctx context.Context, node string, req volumerpc.Trial, progress volumerpc.Progress) (volumerpc.Result, error) {
+func (n volumeNodes) Load(ctx context.Context, node string, req volumerpc.RestoreTest, progress volumerpc.Progress) (volumerpc.Result, error) {
 	return n.Unpack(ctx, node, req.Ref, req.Repository, req.Snapshot, progress)
 }
 
-func (n volumeNodes) Verify(ctx context.Context, node string, req volumerpc.Trial) (proof volumerpc.Proof, err error) {
+func (n volumeNodes) Verify(ctx context.Context, node string, req volumerpc.RestoreTest) (proof volumerpc.Proof, err error) {
 	err = n.call(ctx, node, 2*time.Second, func() error {
 		if i, invalid := strconv.Atoi(req.Snapshot); invalid != nil || i >= len(n.backups) {
 			return errors.New("there is no such backup")
@@ -186,10 +186,10 @@ func (n volumeNodes) Verify(ctx context.Context, node string, req volumerpc.Tria
 	return proof, err
 }
 
-func (n volumeNodes) Pieces(ctx context.Context, node string, _ volumerpc.Measure) (all []volumes.Piece, err error) {
+func (n volumeNodes) DataDirs(ctx context.Context, node string, _ volumerpc.Measure) (all []volumes.DataDir, err error) {
 	inv, err := n.List(ctx, node)
 	for _, h := range inv.Held {
-		all = append(all, volumes.Piece{Node: node, Role: h.Role, ID: h.ID, Name: h.Name, Epoch: h.Epoch, Whole: h.Whole(), Taken: h.Taken, Size: -1, Files: -1})
+		all = append(all, volumes.DataDir{Node: node, Role: h.Role, ID: h.ID, Name: h.Name, Epoch: h.Epoch, Whole: h.Whole(), Taken: h.Taken, Size: -1, Files: -1})
 	}
 	return all, err
 }

@@ -166,13 +166,13 @@ func (s *swarmed) ask(what string, w *worker, do func(*store.Tx, *object.Volume,
 }
 
 func (s *swarmed) promote(tx *store.Tx, v *object.Volume, _ *object.Node) error {
-	var pieces []volumes.Piece
+	var dirs []volumes.DataDir
 	for n := range tx.Base().Nodes.All() {
-		pieces = append(pieces, volumes.Recorded(tx.Base(), n.ID)...)
+		dirs = append(dirs, volumes.Recorded(tx.Base(), n.ID)...)
 	}
-	ps, err := volumes.Promotions(tx.Base(), v, pieces, volumes.Choice{})
+	ps, err := volumes.Promotions(tx.Base(), v, dirs, volumes.Choice{})
 	for _, p := range ps {
-		tx.Update(volumes.Promoted(tx.Base(), p, pieces))
+		tx.Update(volumes.Promoted(tx.Base(), p, dirs))
 	}
 	s.storage.locked(func() {
 		for _, p := range ps {

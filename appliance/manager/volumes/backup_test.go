@@ -16,7 +16,7 @@ import (
 	"skep/store/storetest"
 )
 
-// backedUp returns the round at noon of a swarm, with the volume pg on a. Its last backup
+// backedUp returns the pass at noon of a swarm, with the volume pg on a. Its last backup
 // was due, and made, at 03:00.
 func backedUp(t *testing.T, change func(*object.Volume)) (*pass, *object.Volume) {
 	t.Helper()
@@ -119,7 +119,7 @@ func (n *replying) Backup(_ context.Context, _ string, req volumerpc.BackupReque
 	return n.made, n.err
 }
 
-func (n *replying) Verify(context.Context, string, volumerpc.Trial) (volumerpc.Proof, error) {
+func (n *replying) Verify(context.Context, string, volumerpc.RestoreTest) (volumerpc.Proof, error) {
 	return volumerpc.Proof{Backup: *n.made}, n.err
 }
 

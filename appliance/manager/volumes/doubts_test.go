@@ -178,12 +178,12 @@ func TestPass_TheNewestDataWins(t *testing.T) {
 	}
 }
 
-func TestFailure_RoundsThatFreezeBackOffUntilTheOptionsChange(t *testing.T) {
+func TestFailure_SyncsThatFreezeBackOffUntilTheOptionsChange(t *testing.T) {
 	v := &object.Volume{Options: map[string]string{"copies": "2"}}
 	for froze, want := range map[int]time.Duration{1: 30 * time.Second, 3: 2 * time.Minute, 99: maxSyncRetry} {
 		f := failure{count: froze, froze: froze, options: v.Options, every: time.Minute}
 		if got := f.pause(v); got != want {
-			t.Errorf("after %d rounds: %v", froze, got)
+			t.Errorf("after %d syncs: %v", froze, got)
 		}
 		if got := f.pause(&object.Volume{Options: map[string]string{"copies": "2", "max_pause": "1m"}}); got > maxStepRetry {
 			t.Errorf("with other options: %v", got)

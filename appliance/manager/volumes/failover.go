@@ -172,11 +172,11 @@ func (ctl *controller) failOver(ctx context.Context, s *store.Snapshot, t *failo
 			return err
 		}
 	}
-	pieces, err := ctl.Nodes.Pieces(ctx, node, volumerpc.Measure{})
+	dirs, err := ctl.Nodes.DataDirs(ctx, node, volumerpc.Measure{})
 	if err != nil {
 		return err
 	}
-	tx, err := t.promote(s, pieces, time.Now())
+	tx, err := t.promote(s, dirs, time.Now())
 	if err != nil {
 		return err
 	}
@@ -197,14 +197,14 @@ func (ctl *controller) failOver(ctx context.Context, s *store.Snapshot, t *failo
 	return err
 }
 
-// promote returns the transaction of a failover, or an error if the standby's data is not good enough. pieces lists all
+// promote returns the transaction of a failover, or an error if the standby's data is not good enough. dirs lists all
 // volume data on the standby: its current copies, earlier states of them, and data that was set aside.
-func (t *failoverPlan) promote(s *store.Snapshot, pieces []rules.Piece, now time.Time) (*store.Tx, error) {
+func (t *failoverPlan) promote(s *store.Snapshot, dirs []rules.DataDir, now time.Time) (*store.Tx, error) {
 	first := t.group[0]
 	// Only copies of the present home count; the epoch increases with each change of home. Other data, such as a
 	// directory that was set aside (kept for the user) or is from a former swarm, may be chosen only by a user.
-	own := slices.DeleteFunc(slices.Clone(pieces), func(p rules.Piece) bool {
-		return p.Role == rules.Aside || !slices.ContainsFunc(t.group, func(v *object.Volume) bool { return p.ID == v.ID && p.Epoch == v.Epoch })
+	own := slices.DeleteFunc(slices.Clone(dirs), func(d rules.DataDir) bool {
+		return d.Role == rules.Aside || !slices.ContainsFunc(t.group, func(v *object.Volume) bool { return d.ID == v.ID && d.Epoch == v.Epoch })
 	})
 	// This is the same choice of data as for "skep volume promote". Fenced says that the old home can no longer write.
 	promotions, err := rules.Promotions(s, first, own, rules.Choice{Node: first.Lease.Standby, Fenced: true})

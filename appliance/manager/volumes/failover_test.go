@@ -123,7 +123,7 @@ func (l *leased) outcome(t *testing.T) string {
 }
 
 func TestUpdateLease_KeepsALeaseOnlyWhileAFailoverIsPossible(t *testing.T) {
-	awayAfterLastRound := func(l *leased) {
+	awayAfterLastSync := func(l *leased) {
 		l.nodes["b"].Status.State = swarm.NodeStateDisconnected
 		l.home.Notice = lease.Notice{Shutdown: true, Stopped: 1}
 		l.shutdown = &rules.Shutdown{PowersOff: true, Stopped: map[string]int64{"id": 1}}
@@ -135,7 +135,7 @@ func TestUpdateLease_KeepsALeaseOnlyWhileAFailoverIsPossible(t *testing.T) {
 		change func(*leased)
 		want   string
 	}{
-		"the standby is away just after the last round": {awayAfterLastRound, "first is held: its standby b is not up"},
+		"the standby is away just after the last sync": {awayAfterLastSync, "first is held: its standby b is not up"},
 		"a power-off moves it without a lease": {func(l *leased) {
 			l.v.Lease, l.home = nil, lease.State{}
 			l.shutdown = &rules.Shutdown{PowersOff: true, Stopped: map[string]int64{"id": 1}}
@@ -226,7 +226,7 @@ func TestVerdict_FollowsWhatTheHomeHasSaid(t *testing.T) {
 		want             string
 	}{
 		"no leader has heard of the shutdown": {toStandby: lease.Notice{Shutdown: true}, down: time.Hour, want: lacks},
-		"the last round has not arrived":      {toBoth: lease.Notice{Shutdown: true, Stopped: copied + 1}, down: time.Hour, maintenance: true, want: lacks},
+		"the last sync has not arrived":       {toBoth: lease.Notice{Shutdown: true, Stopped: copied + 1}, down: time.Hour, maintenance: true, want: lacks},
 		"a reboot is waited for":              {toBoth: lease.Notice{Shutdown: true, Stopped: copied}, down: 4 * time.Minute, maintenance: true, want: "ready"},
 		"but not for ever":                    {toStandby: lease.Notice{Shutdown: true, Stopped: copied}, down: 5 * time.Minute, maintenance: true, want: "fails over"},
 		"the option shortens that":            {toBoth: lease.Notice{Shutdown: true, Stopped: copied}, down: time.Minute, maintenance: true, after: "1m", want: "fails over"},
@@ -306,21 +306,21 @@ func TestTakeover_PromotesOnlyOneInstantWithinMaxLoss(t *testing.T) {
 		}
 		store.CreateService(tx, spec, nil)
 	})
-	piece := func(v *object.Volume, role rules.Role, age time.Duration) rules.Piece {
-		return rules.Piece{Node: "b", Key: fmt.Sprint(v.ID, role, age), Role: role, ID: v.ID, Name: v.Name, Epoch: 2, Whole: true, Taken: ago(age)}
+	dirOf := func(v *object.Volume, role rules.Role, age time.Duration) rules.DataDir {
+		return rules.DataDir{Node: "b", Key: fmt.Sprint(v.ID, role, age), Role: role, ID: v.ID, Name: v.Name, Epoch: 2, Whole: true, Taken: ago(age)}
 	}
 	for name, c := range map[string]struct {
-		pieces []rules.Piece
-		want   string
+		dirs []rules.DataDir
+		want string
 	}{
-		"one instant":            {[]rules.Piece{piece(l.v, rules.Copy, time.Minute), piece(wal, rules.Copy, time.Minute)}, ""},
-		"lost within a round":    {[]rules.Piece{piece(l.v, rules.Copy, 0), piece(l.v, rules.Earlier, time.Minute), piece(wal, rules.Copy, time.Minute)}, ""},
-		"no state before":        {[]rules.Piece{piece(l.v, rules.Copy, 0), piece(wal, rules.Copy, time.Minute)}, "pg and wal from the same point in time"},
-		"too old":                {[]rules.Piece{piece(l.v, rules.Copy, time.Hour), piece(wal, rules.Copy, time.Hour)}, "that is recent enough for max_loss"},
-		"one was only set aside": {[]rules.Piece{piece(l.v, rules.Copy, 0), piece(wal, rules.Aside, 0)}, "no copy of volume wal"},
+		"one instant":            {[]rules.DataDir{dirOf(l.v, rules.Copy, time.Minute), dirOf(wal, rules.Copy, time.Minute)}, ""},
+		"lost within a sync":     {[]rules.DataDir{dirOf(l.v, rules.Copy, 0), dirOf(l.v, rules.Earlier, time.Minute), dirOf(wal, rules.Copy, time.Minute)}, ""},
+		"no state before":        {[]rules.DataDir{dirOf(l.v, rules.Copy, 0), dirOf(wal, rules.Copy, time.Minute)}, "pg and wal from the same point in time"},
+		"too old":                {[]rules.DataDir{dirOf(l.v, rules.Copy, time.Hour), dirOf(wal, rules.Copy, time.Hour)}, "that is recent enough for max_loss"},
+		"one was only set aside": {[]rules.DataDir{dirOf(l.v, rules.Copy, 0), dirOf(wal, rules.Aside, 0)}, "no copy of volume wal"},
 	} {
 		group := []*object.Volume{rules.Named(snap, "pg"), rules.Named(snap, "wal")}
-		_, err := (&failoverPlan{group: group, heard: ago(0), oldest: ago(2 * time.Minute)}).promote(snap, c.pieces, noon)
+		_, err := (&failoverPlan{group: group, heard: ago(0), oldest: ago(2 * time.Minute)}).promote(snap, c.dirs, noon)
 		if got := errorText(err); !strings.Contains(got, c.want) || c.want == "" && err != nil {
 			t.Errorf("%s: got %q, want %q", name, got, c.want)
 		}

@@ -98,7 +98,7 @@ func TestPass_AGroupIsCopiedTogether(t *testing.T) {
 	const fresh, due = time.Minute, 3 * time.Minute
 	for name, c := range map[string]struct {
 		twoVolumes
-		// want has the rounds that are due, as the node and the volumes.
+		// want has the syncs that are due, as the node and the volumes.
 		want string
 	}{
 		"none asks for copies":         {twoVolumes{}, ""},
@@ -124,13 +124,13 @@ func TestPass_AGroupIsCopiedTogether(t *testing.T) {
 	}
 }
 
-// rounds is a swarm that notes the rounds which it is asked for, and fails that of one volume.
-type rounds struct {
+// syncRecorder is a swarm that notes the syncs which it is asked for, and fails that of one volume.
+type syncRecorder struct {
 	volumerpc.Nodes
 	fails, asked string
 }
 
-func (n *rounds) Copy(_ context.Context, r volumerpc.Round, _ volumerpc.Progress) (volumerpc.Result, error) {
+func (n *syncRecorder) Copy(_ context.Context, r volumerpc.SyncRequest, _ volumerpc.Progress) (volumerpc.Result, error) {
 	n.asked += fmt.Sprintf("%s with %d at %d; ", r.Name, len(r.With), r.At)
 	if r.Name == n.fails {
 		return volumerpc.Result{}, errors.New("no room")
@@ -138,7 +138,7 @@ func (n *rounds) Copy(_ context.Context, r volumerpc.Round, _ volumerpc.Progress
 	return volumerpc.Result{Taken: 7}, nil
 }
 
-func TestRefresh_TheFirstRoundTakesAllSnapshots(t *testing.T) {
+func TestRefresh_TheFirstSyncTakesAllSnapshots(t *testing.T) {
 	const both = "pg with 1 at 0; wal with 0 at 7; "
 	for fails, want := range map[string]string{
 		"":    both + `7 "" 7 "" `,
@@ -146,7 +146,7 @@ func TestRefresh_TheFirstRoundTakesAllSnapshots(t *testing.T) {
 		"pg":  `pg with 1 at 0; 0 "no room" 0 "volume pg: no room" `,
 	} {
 		r := twoVolumes{pg: object.Volume{Options: map[string]string{"copies": "2"}}}.settle(t)
-		s, nodes := r.steps()[0], &rounds{fails: fails}
+		s, nodes := r.steps()[0], &syncRecorder{fails: fails}
 		e, _ := (&job{step: s, nodes: nodes, snap: r.snap, v: r.byID["id"], batch: r.volumesOf(s)}).perform(t.Context())
 		got := nodes.asked
 		for _, v := range r.volumesOf(s) {
@@ -218,7 +218,7 @@ func TestSyncDue_TheEmptyCopyOfANewVolumeDoesNotWaitTheInterval(t *testing.T) {
 		v.CreatedAt = noon.Add(-c.age)
 		standby := &object.VolumeCopy{Epoch: v.Epoch, Taken: ago(c.tried), Tried: ago(c.tried), Measured: !c.moved, Files: c.files}
 		if got := r.copier.syncDue(v, standby); got != c.want {
-			t.Errorf("%s: a round is due: %v", name, got)
+			t.Errorf("%s: a sync is due: %v", name, got)
 		}
 	}
 }

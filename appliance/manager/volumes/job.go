@@ -195,8 +195,8 @@ func (j *job) handsOver() bool {
 // copy runs one sync from the home to the job's node.
 func (j *job) copy(ctx context.Context, mode volumerpc.Mode, rate int64) (volumerpc.Result, error) {
 	o := rules.OptionsOf(j.v)
-	round := volumerpc.Round{Ref: j.ref, From: j.v.Home, To: j.node, Mode: mode, Rate: rate, MaxPause: o.MaxPause, MayShrink: o.MayShrink, Move: j.move}
-	return j.nodes.Copy(ctx, round, j.progress)
+	req := volumerpc.SyncRequest{Ref: j.ref, From: j.v.Home, To: j.node, Mode: mode, Rate: rate, MaxPause: o.MaxPause, MayShrink: o.MayShrink, Move: j.move}
+	return j.nodes.Copy(ctx, req, j.progress)
 }
 
 // precopy sends the data while the tasks run, and repeats that as long as each sync is much shorter than the last. This

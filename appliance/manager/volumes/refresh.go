@@ -16,7 +16,7 @@ import (
 )
 
 // A standby copy is a copy of a volume on another node, which the leader refreshes at intervals. One transfer of one
-// volume is a sync (the RPC type is [volumerpc.Round]). A database may spread over several volumes, a group, so their
+// volume is a sync ([volumerpc.SyncRequest]). A database may spread over several volumes, a group, so their
 // copies must be from the same point in time. One step therefore refreshes a batch of volumes on one standby: for the
 // first sync, the home freezes the tasks and takes the snapshots of all volumes, and the other syncs send those
 // snapshots.
@@ -196,20 +196,20 @@ func (j *job) sendBatch(ctx context.Context) (outcomes map[string]syncOutcome, e
 	batch := slices.Clone(j.batch)
 	slices.SortStableFunc(batch, func(a, b *object.Volume) int { return cmp.Compare(b.Size, a.Size) })
 	maxPause, rate := rules.NewUsage(j.snap).Limits(j.v)
-	round := volumerpc.Round{From: j.v.Home, To: j.node, Mode: volumerpc.Instant, MaxPause: maxPause, MaxIdle: j.maxIdle(maxPause)}
+	req := volumerpc.SyncRequest{From: j.v.Home, To: j.node, Mode: volumerpc.Instant, MaxPause: maxPause, MaxIdle: j.maxIdle(maxPause)}
 	for _, v := range batch[1:] {
-		round.With = append(round.With, refOf(v))
+		req.With = append(req.With, refOf(v))
 	}
 	outcomes = map[string]syncOutcome{}
 	for i, v := range batch {
-		round.Ref = refOf(v)
-		round.Rate = cmp.Or(rules.OptionsOf(v).Rate, rate)
-		round.MayShrink = rules.OptionsOf(v).MayShrink
+		req.Ref = refOf(v)
+		req.Rate = cmp.Or(rules.OptionsOf(v).Rate, rate)
+		req.MayShrink = rules.OptionsOf(v).MayShrink
 		if j.last {
-			round.Rate = 0
-			round.MaxPause = finalSyncPause
+			req.Rate = 0
+			req.MaxPause = finalSyncPause
 		}
-		sent, copyErr := j.nodes.Copy(ctx, round, j.progress)
+		sent, copyErr := j.nodes.Copy(ctx, req, j.progress)
 		outcomes[v.ID] = syncOutcome{Result: sent, err: copyErr}
 		if copyErr != nil && i == 0 {
 			// The others have no snapshot to send, and stay at the point in time that they share with this one.
@@ -220,8 +220,8 @@ func (j *job) sendBatch(ctx context.Context) (outcomes map[string]syncOutcome, e
 		}
 		err = cmp.Or(err, copyErr)
 		// The remaining syncs take no snapshot, but ask for the one that the first sync took.
-		round.At = outcomes[batch[0].ID].Taken
-		round.With = nil
+		req.At = outcomes[batch[0].ID].Taken
+		req.With = nil
 	}
 	return outcomes, err
 }

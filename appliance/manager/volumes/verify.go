@@ -63,7 +63,7 @@ func (bp *backupPlanner) verifyDue(v *object.Volume) bool {
 func (j *job) verify(ctx context.Context) (effect, error) {
 	before := j.v.Backup
 	o := rules.OptionsOf(j.v)
-	req := volumerpc.Trial{Ref: j.ref, Restore: o.Restore, Verify: o.Verify, Timeout: o.Timeout}
+	req := volumerpc.RestoreTest{Ref: j.ref, Restore: o.Restore, Verify: o.Verify, Timeout: o.Timeout}
 	asked := before.VerifyAsked != before.VerifyAnswered
 	if asked {
 		// A user waits for this one. It is restored even without commands, and at full speed.
@@ -74,8 +74,8 @@ func (j *job) verify(ctx context.Context) (effect, error) {
 		req.Rate = o.VerifyRate
 	}
 	if o.Restore != "" || o.Verify != "" {
-		req.Service = rules.TrialTask(j.snap, j.v, j.node)
-		req.With = rules.TrialCompanions(j.snap, j.v)
+		req.Service = rules.RestoreTestTask(j.snap, j.v, j.node)
+		req.With = rules.RestoreTestCompanions(j.snap, j.v)
 	}
 	var proof volumerpc.Proof
 	var err error
@@ -118,8 +118,8 @@ func (j *job) unpackOn(ctx context.Context, repo volumerpc.Repository, from *obj
 	if from.Command == "" {
 		return j.nodes.Unpack(ctx, j.node, j.ref, repo, from.Snapshot, j.progress)
 	}
-	return j.nodes.Load(ctx, j.node, volumerpc.Trial{
+	return j.nodes.Load(ctx, j.node, volumerpc.RestoreTest{
 		Ref: j.ref, Repository: repo, Snapshot: from.Snapshot, Restore: from.Command,
-		Service: rules.TrialTask(j.snap, j.v, j.node), Timeout: rules.OptionsOf(j.v).Timeout,
+		Service: rules.RestoreTestTask(j.snap, j.v, j.node), Timeout: rules.OptionsOf(j.v).Timeout,
 	}, j.progress)
 }

@@ -93,7 +93,7 @@ func (d *Diagnosis) Examine(f *problems.Facts) {
 		Name: d.Machine.Host.Name(), Image: d.Machine.System != nil, Rehearsal: m.Rehearsal(), Alone: d.Reporter.Isolated(),
 		RecoveryAdvice: m.Recovery().Advice(), RouterAdvice: nodecheck.RouterAdvice(reach.Lacked),
 	}
-	f.Accepted = d.Reporter.Accepted()
+	f.Acknowledged = d.Reporter.Acknowledged()
 	ports := &openports.Survey{Name: d.Machine.Host.Name, Own: d.Network.Own, Plane: d.Network.Plane}
 	f.Own = problems.Brief(
 		reach.Problems(*f),

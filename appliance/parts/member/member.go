@@ -63,20 +63,20 @@ func (mb *Member) VolumeBackups(ctx context.Context, id string, target []byte, v
 	return mb.VolumeClient().Backups(ctx, id, volumerpc.Repository{Target: target, Volume: volume, New: isNew})
 }
 
-// VolumePieces lists the volume data directories ("pieces") on the node with the given ID, which may be this one.
+// VolumeDataDirs lists the volume data directories on the node with the given ID, which may be this one.
 // "skep volume ls --all" shows them: the data in use, copies, and data that was kept after a failure.
-func (mb *Member) VolumePieces(ctx context.Context, id string, m volumeapi.Measured) ([]volumes.Piece, error) {
-	return volumerpc.NewClient(mb.Membership.Connect).Pieces(ctx, id, volumerpc.Measure(m))
+func (mb *Member) VolumeDataDirs(ctx context.Context, id string, m volumeapi.Measured) ([]volumes.DataDir, error) {
+	return volumerpc.NewClient(mb.Membership.Connect).DataDirs(ctx, id, volumerpc.Measure(m))
 }
 
-// DiscardPiece asks a node to delete the data directory with the given key, for "skep volume discard".
-func (mb *Member) DiscardPiece(ctx context.Context, id, key string) error {
+// DiscardDataDir asks a node to delete the data directory with the given key, for "skep volume discard".
+func (mb *Member) DiscardDataDir(ctx context.Context, id, key string) error {
 	return volumerpc.NewClient(mb.Membership.Connect).Discard(ctx, id, key)
 }
 
-// PreparePiece asks a node to make the data with the given key ready for use as a volume's data, and returns the key of
+// PrepareDataDir asks a node to make the data with the given key ready for use as a volume's data, and returns the key of
 // the result. With cloneID, it prepares a copy for that new volume instead.
-func (mb *Member) PreparePiece(ctx context.Context, id, key, cloneID, cloneName string) (string, error) {
+func (mb *Member) PrepareDataDir(ctx context.Context, id, key, cloneID, cloneName string) (string, error) {
 	return volumerpc.NewClient(mb.Membership.Connect).Prepare(ctx, id, key, volumerpc.Ref{ID: cloneID, Name: cloneName})
 }
 

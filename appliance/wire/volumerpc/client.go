@@ -42,13 +42,13 @@ func (c *Client) DropMirror(ctx context.Context, node string, ref Ref) error {
 	return err
 }
 
-// Pieces returns all data of volumes that a node has.
-func (c *Client) Pieces(ctx context.Context, node string, m Measure) ([]volumes.Piece, error) {
-	r, err := c.do(ctx, node, request{Op: opPieces, Measure: m, Earlier: true})
-	for i := range r.Pieces {
-		r.Pieces[i].Node = node
+// DataDirs returns all data of volumes that a node has.
+func (c *Client) DataDirs(ctx context.Context, node string, m Measure) ([]volumes.DataDir, error) {
+	r, err := c.do(ctx, node, request{Op: opDataDirs, Measure: m, Earlier: true})
+	for i := range r.DataDirs {
+		r.DataDirs[i].Node = node
 	}
-	return r.Pieces, err
+	return r.DataDirs, err
 }
 
 // Close implements [Nodes].
@@ -75,7 +75,7 @@ func (c *Client) Drop(ctx context.Context, node string, ref Ref, role Role) erro
 	return err
 }
 
-// Discard deletes a piece that was set aside, by its key.
+// Discard deletes a data directory that was set aside, by its key.
 func (c *Client) Discard(ctx context.Context, node, key string) error {
 	_, err := c.do(ctx, node, request{Op: opDiscard, Key: key})
 	return err
@@ -112,8 +112,8 @@ func (c *Client) Unpack(ctx context.Context, node string, ref Ref, repo Reposito
 }
 
 // Copy implements [Nodes]. The source is asked once the target has agreed, so that no task is
-// frozen for a round that is refused.
-func (c *Client) Copy(ctx context.Context, r Round, progress Progress) (Result, error) {
+// frozen for a sync that is refused.
+func (c *Client) Copy(ctx context.Context, r SyncRequest, progress Progress) (Result, error) {
 	var pipes sync.WaitGroup
 	defer pipes.Wait()
 	ctx, cancel := context.WithCancelCause(ctx)
@@ -130,7 +130,7 @@ func (c *Client) Copy(ctx context.Context, r Round, progress Progress) (Result, 
 		}
 	}
 	both, ctx := errgroup.WithContext(ctx)
-	to, err := c.begin(ctx, r.To, request{Op: opReceive, Round: r}, nil)
+	to, err := c.begin(ctx, r.To, request{Op: opReceive, Sync: r}, nil)
 	if err != nil {
 		return Result{}, err
 	}
@@ -145,7 +145,7 @@ func (c *Client) Copy(ctx context.Context, r Round, progress Progress) (Result, 
 		case <-to.stopped:
 			return nil
 		}
-		from, err := c.begin(ctx, r.From, request{Op: opSend, Round: r}, func(done, total int64) {
+		from, err := c.begin(ctx, r.From, request{Op: opSend, Sync: r}, func(done, total int64) {
 			alive(0)
 			if progress != nil {
 				progress(done, total)

@@ -1,7 +1,7 @@
 // Package volumerpc defines the requests that the leader sends to nodes to manage swarm volumes, and their transport.
 //
 // A volume's data is on one node, its home node. Its epoch increases whenever the volume gets another home node or
-// other data. Other nodes may have a copy, which is updated by syncs (called rounds in the code). A copy is "whole"
+// other data. Other nodes may have a copy, which is updated by syncs. A copy is "whole"
 // when it is a consistent snapshot of the volume. A directory's lineage is the history of its data (package descent). A
 // mirror is a second directory on the home node that holds a snapshot.
 //
@@ -52,7 +52,7 @@ type Held struct {
 	Lineage descent.Lineage `json:",omitzero"`
 	Empty   bool            `json:",omitzero"`
 	// Shrinks is set by an earlier version, which keeps no earlier states, for a copy that has refused its last
-	// round because it would have lost most of its files.
+	// sync because it would have lost most of its files.
 	Shrinks bool `json:",omitzero"`
 
 	// The remaining fields are set only for a home. Sent is the time of the latest snapshot that it has given to a copy
@@ -99,7 +99,7 @@ type Inventory struct {
 // Source is the data with which an epoch begins.
 type Source struct {
 	Origin object.VolumeOrigin
-	// Key is that of the piece for [object.OriginKept].
+	// Key is that of the data directory for [object.OriginKept].
 	Key string
 	// Continues is set if the epoch goes on where the last one ended. Otherwise a user has chosen the data.
 	Continues bool
@@ -113,7 +113,7 @@ type Seen struct {
 	Anew bool
 }
 
-// Measure selects the volumes for which [Nodes.Pieces] measures the size and the last write, which is slow.
+// Measure selects the volumes for which [Nodes.DataDirs] measures the size and the last write, which is slow.
 type Measure struct {
 	All bool
 	// Name is that of a volume, or empty.
@@ -124,7 +124,7 @@ type Measure struct {
 	HomesFor time.Duration `json:",omitzero"`
 }
 
-// Mode says how a round of copying treats the tasks of the volume.
+// Mode says how a sync treats the tasks of the volume.
 type Mode string
 
 // The modes.
@@ -133,41 +133,41 @@ const (
 	Live Mode = "live"
 	// Instant sends a snapshot, for which tasks are frozen. The copy is whole before and after.
 	Instant Mode = "instant"
-	// Final sends a closed home. A copy that was whole is whole if the round fails.
+	// Final sends a closed home. A copy that was whole is whole if the sync fails.
 	Final Mode = "final"
-	// Dry sends no data. It fails if the target would refuse a round now, for its room or otherwise.
+	// Dry sends no data. It fails if the target would refuse a sync now, for its room or otherwise.
 	Dry Mode = "dry"
 )
 
-// Round is a request to bring a copy up to date.
-type Round struct {
+// SyncRequest is a request to bring a copy up to date.
+type SyncRequest struct {
 	Ref
 	From, To string
 	Mode     Mode
 	// Rate is in bytes per second; 0 is no limit.
 	Rate     int64
 	MaxPause time.Duration
-	// With names other volumes on the home, whose snapshots are taken in the same freeze. Their rounds
-	// follow, with that instant as At. If a mirror shows another by then, its round takes a new snapshot.
+	// With names other volumes on the home, whose snapshots are taken in the same freeze. Their syncs
+	// follow, with that instant as At. If a mirror shows another by then, its sync takes a new snapshot.
 	// Both are for [Instant].
 	With []Ref `json:",omitzero"`
 	At   int64 `json:",omitzero"`
-	// Move is the ID of the move that the round belongs to, if any. Its [Final] rounds show one instant.
+	// Move is the ID of the move that the sync belongs to, if any. Its [Final] syncs show one instant.
 	Move string `json:",omitzero"`
 	// MayShrink lets a copy become empty without keeping the state before for a user.
 	MayShrink bool `json:",omitzero"`
-	// MaxIdle ends a round in which neither node sends data or reports progress for that long; 0 is no limit.
+	// MaxIdle ends a sync in which neither node sends data or reports progress for that long; 0 is no limit.
 	MaxIdle time.Duration `json:"-"`
 }
 
 // Result describes data that has arrived and is synced.
 type Result struct {
 	// Taken is the instant that it shows by the clock of its source, in Unix nanoseconds. It is 0
-	// after a live round.
+	// after a live sync.
 	Taken       int64
 	Size, Files int64
 	// Preparing says that the target of a move still builds what keeps its earlier states. It has waited some seconds
-	// for that, so the round can be repeated at once.
+	// for that, so the sync can be repeated at once.
 	Preparing bool `json:",omitzero"`
 }
 
@@ -237,23 +237,23 @@ type Nodes interface {
 	Confirm(ctx context.Context, node string, ref Ref, seen Seen) error
 	// Close forbids mounts of a home. It fails while a container that mounts the volume runs.
 	Close(ctx context.Context, node string, ref Ref) error
-	// Copy makes one round, after a check for room on the target. It fails if the target has the
+	// Copy makes one sync, after a check for room on the target. It fails if the target has the
 	// volume as a home, closed or not, or has a copy of a higher epoch. A whole copy also refuses
 	// data that does not descend from it.
-	Copy(ctx context.Context, r Round, progress Progress) (Result, error)
+	Copy(ctx context.Context, r SyncRequest, progress Progress) (Result, error)
 	// Demote turns a closed home into a whole copy of the instant taken.
 	Demote(ctx context.Context, node string, ref Ref, taken int64) error
 	// SetAside turns a directory with exactly this epoch and role into a local volume
 	// NAME.diverged-EPOCH, which the node reports as a problem. It fails while a container that
 	// mounts it runs.
 	// replaced is set if a user has chosen other data in its place.
-	// Otherwise a home that is unchanged since the last round of a shutdown becomes a copy of that round.
+	// Otherwise a home that is unchanged since the last sync of a shutdown becomes a copy of that sync.
 	SetAside(ctx context.Context, node string, ref Ref, role Role, replaced bool) error
 	// Drop deletes a directory with exactly this epoch and role. It fails while a container that
 	// mounts it runs.
 	Drop(ctx context.Context, node string, ref Ref, role Role) error
-	// Pieces returns all data of volumes that a node has.
-	Pieces(ctx context.Context, node string, m Measure) ([]volumes.Piece, error)
+	// DataDirs returns all data of volumes that a node has.
+	DataDirs(ctx context.Context, node string, m Measure) ([]volumes.DataDir, error)
 	// SetLease changes a node's part in a lease. A home returns once it enforces the terms.
 	SetLease(ctx context.Context, node string, change LeaseChange) error
 	// Fetch has a node pull the image of a revision, unless it has it.
@@ -271,8 +271,8 @@ type Nodes interface {
 	// Unpack restores a backup into the directory with the role Unpacked, after a check for room.
 	Unpack(ctx context.Context, node string, ref Ref, repo Repository, snapshot string, progress Progress) (Result, error)
 	// Load is Unpack for a dump: the directory gets the files that the service makes of it.
-	Load(ctx context.Context, node string, req Trial, progress Progress) (Result, error)
+	Load(ctx context.Context, node string, req RestoreTest, progress Progress) (Result, error)
 	// Verify tries a backup out, and changes no volume. The error is errdefs.ErrDataLoss if the
 	// repository is damaged. With an error, Proof.Backup has a flaw if the backup itself is the cause.
-	Verify(ctx context.Context, node string, req Trial) (Proof, error)
+	Verify(ctx context.Context, node string, req RestoreTest) (Proof, error)
 }

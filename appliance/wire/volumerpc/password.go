@@ -128,7 +128,7 @@ func (c *Client) doAt(ctx context.Context, node string, req request, repo Reposi
 	if err != nil {
 		return reply{}, err
 	}
-	repositories := 1 + len(req.Backup.With) + len(req.Trial.With)
+	repositories := 1 + len(req.Backup.With) + len(req.RestoreTest.With)
 	questions := json.NewDecoder(io.LimitReader(k, int64(repositories)*maxQuestionBytes))
 	for range repositories * maxQuestions {
 		var q question

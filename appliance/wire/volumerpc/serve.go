@@ -23,7 +23,7 @@ const progressEvery = 250 * time.Millisecond
 // Node is a node's side of [Nodes], which describes the methods.
 type Node interface {
 	List(ctx context.Context, backedUp ...string) (Inventory, error)
-	Pieces(ctx context.Context, m Measure) []volumes.Piece
+	DataDirs(ctx context.Context, m Measure) []volumes.DataDir
 	Activate(ctx context.Context, ref Ref, from Source) error
 	Confirm(ctx context.Context, ref Ref, seen Seen) error
 	DropMirror(ctx context.Context, ref Ref) error
@@ -36,15 +36,15 @@ type Node interface {
 	Drop(ctx context.Context, ref Ref, role Role) error
 	Discard(ctx context.Context, key string) error
 	Prepare(ctx context.Context, key string, clone Ref) (string, error)
-	// Send and Receive are the two ends of a round, and conn leads to the other. Receive calls ready
+	// Send and Receive are the two ends of a sync, and conn leads to the other. Receive calls ready
 	// before it reads.
-	Send(ctx context.Context, conn io.ReadWriter, r Round, progress Progress) error
-	Receive(ctx context.Context, conn io.ReadWriter, r Round, ready func()) (Result, error)
+	Send(ctx context.Context, conn io.ReadWriter, r SyncRequest, progress Progress) error
+	Receive(ctx context.Context, conn io.ReadWriter, r SyncRequest, ready func()) (Result, error)
 	Backup(ctx context.Context, req BackupRequest) (*object.Backup, error)
 	Backups(ctx context.Context, repo Repository) ([]object.Backup, error)
 	Unpack(ctx context.Context, ref Ref, repo Repository, snapshot string, progress Progress) (Result, error)
-	Load(ctx context.Context, req Trial, progress Progress) (Result, error)
-	Verify(ctx context.Context, req Trial) (Proof, error)
+	Load(ctx context.Context, req RestoreTest, progress Progress) (Result, error)
+	Verify(ctx context.Context, req RestoreTest) (Proof, error)
 }
 
 // Handler returns the handler that serves a node at [Pattern]. The work on a request is cancelled
@@ -111,10 +111,10 @@ func (h handler) carryOut(ctx context.Context, l *link, req request) (r reply, e
 	switch req.Op {
 	case opList:
 		r.Inventory, err = h.node.List(ctx, req.BackedUp...)
-	case opPieces:
-		r.Pieces = h.node.Pieces(ctx, req.Measure)
+	case opDataDirs:
+		r.DataDirs = h.node.DataDirs(ctx, req.Measure)
 		if !req.Earlier { // that manager would take them for standbys
-			r.Pieces = slices.DeleteFunc(r.Pieces, func(p volumes.Piece) bool { return p.Role == volumes.Earlier })
+			r.DataDirs = slices.DeleteFunc(r.DataDirs, func(d volumes.DataDir) bool { return d.Role == volumes.Earlier })
 		}
 	case opActivate:
 		err = h.node.Activate(ctx, req.Ref, Source{Origin: req.Origin, Key: req.Key, Continues: req.Continues})
@@ -149,9 +149,9 @@ func (h handler) carryOut(ctx context.Context, l *link, req request) (r reply, e
 func (h handler) transfer(ctx context.Context, l *link, req request) (r reply, err error) {
 	switch req.Op {
 	case opSend:
-		err = h.node.Send(ctx, l, req.Round, progressTo(l))
+		err = h.node.Send(ctx, l, req.Sync, progressTo(l))
 	case opReceive:
-		r.Result, err = h.node.Receive(ctx, l, req.Round, func() { progressTo(l)(0, 0) })
+		r.Result, err = h.node.Receive(ctx, l, req.Sync, func() { progressTo(l)(0, 0) })
 	case opBackup, opBackups, opUnpack, opLoad, opVerify:
 		return h.atRepository(ctx, l, req)
 	default:
@@ -166,7 +166,7 @@ func (h handler) atRepository(ctx context.Context, l *link, req request) (r repl
 		return r, err
 	}
 	req.Backup.Access, req.Repository.Access = access, access
-	req.Trial.Repository.Access = access
+	req.RestoreTest.Repository.Access = access
 	switch req.Op {
 	case opBackup:
 		req.Backup.Progress = progressTo(l)
@@ -182,9 +182,9 @@ func (h handler) atRepository(ctx context.Context, l *link, req request) (r repl
 	case opBackups:
 		r.Backups, err = h.node.Backups(ctx, req.Repository)
 	case opLoad:
-		r.Result, err = h.node.Load(ctx, req.Trial, progressTo(l))
+		r.Result, err = h.node.Load(ctx, req.RestoreTest, progressTo(l))
 	case opVerify:
-		r.Proof, err = h.node.Verify(ctx, req.Trial)
+		r.Proof, err = h.node.Verify(ctx, req.RestoreTest)
 	default:
 		r.Result, err = h.node.Unpack(ctx, req.Ref, req.Repository, req.Snapshot, progressTo(l))
 	}

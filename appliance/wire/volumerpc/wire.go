@@ -27,7 +27,7 @@ const (
 	opList       = "list"
 	opActivate   = "activate"
 	opConfirm    = "confirm"
-	opPieces     = "pieces"
+	opDataDirs   = "pieces"
 	opDropMirror = "drop-mirror"
 	opClose      = "close"
 	opSend       = "send"
@@ -56,22 +56,22 @@ type request struct {
 	Key       string              `json:",omitzero"`
 	Continues bool                `json:",omitzero"`
 	// Confirms is set in each request for an inventory. Without it, a node of 1.2.0 starts tasks on unconfirmed homes.
-	Confirms   bool             `json:",omitzero"`
-	Seen       Seen             `json:",omitzero"`
-	Measure    Measure          `json:",omitzero"`
-	Role       Role             `json:",omitzero"`
-	Replaced   bool             `json:",omitzero"`
-	Taken      int64            `json:",omitzero"`
-	Round      Round            `json:",omitzero"`
-	Backup     BackupRequest    `json:",omitzero"`
-	Repository Repository       `json:",omitzero"`
-	Place      *place           `json:",omitzero"`
-	Snapshot   string           `json:",omitzero"`
-	Trial      Trial            `json:",omitzero"`
-	Lease      LeaseChange      `json:",omitzero"`
-	Image      *object.Revision `json:",omitzero"`
-	Path       string           `json:",omitzero"`
-	// Earlier is set in each request for pieces by a manager that knows earlier states.
+	Confirms    bool             `json:",omitzero"`
+	Seen        Seen             `json:",omitzero"`
+	Measure     Measure          `json:",omitzero"`
+	Role        Role             `json:",omitzero"`
+	Replaced    bool             `json:",omitzero"`
+	Taken       int64            `json:",omitzero"`
+	Sync        SyncRequest      `json:"Round,omitzero"`
+	Backup      BackupRequest    `json:",omitzero"`
+	Repository  Repository       `json:",omitzero"`
+	Place       *place           `json:",omitzero"`
+	Snapshot    string           `json:",omitzero"`
+	RestoreTest RestoreTest      `json:"Trial,omitzero"`
+	Lease       LeaseChange      `json:",omitzero"`
+	Image       *object.Revision `json:",omitzero"`
+	Path        string           `json:",omitzero"`
+	// Earlier is set in each request for data directories by a manager that knows earlier states.
 	Earlier bool `json:",omitzero"`
 	// BackedUp is that of [Nodes.List].
 	BackedUp []string `json:",omitzero"`
@@ -82,14 +82,14 @@ type reply struct {
 	Done, Total int64 `json:",omitzero"`
 	Last        bool  `json:",omitzero"`
 
-	Inventory Inventory       `json:",omitzero"`
-	Pieces    []volumes.Piece `json:",omitzero"`
-	Result    Result          `json:",omitzero"`
-	Backup    *object.Backup  `json:",omitzero"`
-	Backups   []object.Backup `json:",omitzero"`
-	Key       string          `json:",omitzero"`
-	Proof     Proof           `json:",omitzero"`
-	PathKind  PathKind        `json:",omitzero"`
+	Inventory Inventory         `json:",omitzero"`
+	DataDirs  []volumes.DataDir `json:"Pieces,omitzero"`
+	Result    Result            `json:",omitzero"`
+	Backup    *object.Backup    `json:",omitzero"`
+	Backups   []object.Backup   `json:",omitzero"`
+	Key       string            `json:",omitzero"`
+	Proof     Proof             `json:",omitzero"`
+	PathKind  PathKind          `json:",omitzero"`
 	// With has the outcomes for [BackupRequest.With], by the volume's ID.
 	With map[string]reply `json:",omitzero"`
 	// Error is the text of an error, and Kind a key of kinds.

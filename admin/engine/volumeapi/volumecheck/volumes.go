@@ -17,7 +17,7 @@ import (
 	"skep/store/object"
 )
 
-// copyGrace is how long a standby copy may be missing from a new volume, or later than three rounds.
+// copyGrace is how long a standby copy may be missing from a new volume, or later than three syncs.
 const copyGrace = time.Minute
 
 // Problems returns those of the swarm volumes. It checks nothing without a leader: the nodes' states are then unknown.
@@ -157,7 +157,7 @@ func unmovable(f problems.Facts, v *api.Volume) problems.Problem {
 		WithHint(fmt.Sprintf("skep volume move %s %s  # leaves the volume where it is, and clears this warning", v.Name, api.ShellWord(v.Home)))
 }
 
-// standbys finds standby copies that are missing, old or failing. A first round that is under way is no problem.
+// standbys finds standby copies that are missing, old or failing. A first sync that is under way is no problem.
 func standbys(f problems.Facts, v *api.Volume) []problems.Problem {
 	if i := slices.IndexFunc(v.Copies, func(c api.VolumeCopy) bool { return c.Shrinks && !c.Taken.IsZero() }); i >= 0 {
 		c := v.Copies[i]

@@ -83,13 +83,13 @@ func (m *machine) boot() {
 		VolumeBackups: func(ctx context.Context, node string, target []byte, volume string, isNew bool) ([]object.Backup, error) {
 			return volumerpc.NewClient(p.connect).Backups(ctx, node, volumerpc.Repository{Target: target, Volume: volume, New: isNew})
 		},
-		VolumePieces: func(ctx context.Context, node string, m volumeapi.Measured) ([]rules.Piece, error) {
-			return volumerpc.NewClient(p.connect).Pieces(ctx, node, volumerpc.Measure(m))
+		VolumeDataDirs: func(ctx context.Context, node string, m volumeapi.Measured) ([]rules.DataDir, error) {
+			return volumerpc.NewClient(p.connect).DataDirs(ctx, node, volumerpc.Measure(m))
 		},
-		PreparePiece: func(ctx context.Context, node, key, cloneID, cloneName string) (string, error) {
+		PrepareDataDir: func(ctx context.Context, node, key, cloneID, cloneName string) (string, error) {
 			return volumerpc.NewClient(p.connect).Prepare(ctx, node, key, volumerpc.Ref{ID: cloneID, Name: cloneName})
 		},
-		DiscardPiece: func(ctx context.Context, node, key string) error {
+		DiscardDataDir: func(ctx context.Context, node, key string) error {
 			return volumerpc.NewClient(p.connect).Discard(ctx, node, key)
 		},
 		Containers: noContainers{}, Images: noImages{}, Networks: noNetworks{}, TaskLogs: noLogs{}, Host: hostFacts{m.name},

@@ -32,7 +32,7 @@ func TestWalk_InTheSimulation(t *testing.T) {
 		needs.Extra(t, "needs -seeds or -scripts: run make walk-sim")
 	}
 	needs.Root(t)
-	// Each round of a copy takes buffers of megabytes, and little else is kept.
+	// Each sync of a copy takes buffers of megabytes, and little else is kept.
 	defer debug.SetGCPercent(debug.SetGCPercent(1000))
 	simulated.Run(t)
 }

@@ -19,7 +19,7 @@ import (
 	"skep/store/errkind"
 )
 
-// A round is one transfer from a home to a copy, in one of the modes of [volumerpc.Mode]. The home's node
+// A sync is one transfer from a home to a copy, in one of the modes of [volumerpc.Mode]. The home's node
 // runs Send, the other node runs Receive, and the leader relays the bytes.
 
 // note says which state of the volume a whole copy holds. treesync commits it together with the data.
@@ -39,10 +39,10 @@ func (n note) encode() []byte {
 }
 
 // Receive implements [volumerpc.Node]. It overwrites this node's copy, so it does not rely on the leader
-// alone: the round must pass [descends] first.
-func (h *Host) Receive(ctx context.Context, conn io.ReadWriter, r volumerpc.Round, ready func()) (res volumerpc.Result, err error) {
+// alone: the sync must pass [descends] first.
+func (h *Host) Receive(ctx context.Context, conn io.ReadWriter, r volumerpc.SyncRequest, ready func()) (res volumerpc.Result, err error) {
 	ref := volumes.Ref(r.Ref)
-	// This comes before the lane is taken, so that a late request cancels no valid round.
+	// This comes before the lane is taken, so that a late request cancels no valid sync.
 	if err = h.volumes.MayReceive(ref, volumes.Copy); err != nil {
 		return res, err
 	}
@@ -53,7 +53,7 @@ func (h *Host) Receive(ctx context.Context, conn io.ReadWriter, r volumerpc.Roun
 		}
 		ready()
 		got, err := h.receive(ctx, conn, r, held)
-		// A round that has failed may have committed all the same, so the metadata follow in any case.
+		// A sync that has failed may have committed all the same, so the metadata follow in any case.
 		err = errors.Join(err, h.settle(ref.ID))
 		if err == nil {
 			held, _ = h.volumes.Slot(ref.ID, volumes.Copy)
@@ -68,11 +68,11 @@ func (h *Host) Receive(ctx context.Context, conn io.ReadWriter, r volumerpc.Roun
 	return res, err
 }
 
-// descends refuses a round whose data may lack writes that a copy has. The leader does not ask for
-// such a round, but its knowledge may be old, and this is the last moment to keep the data.
+// descends refuses a sync whose data may lack writes that a copy has. The leader does not ask for
+// such a sync, but its knowledge may be old, and this is the last moment to keep the data.
 func descends(encoded []byte, held volumes.Held) error {
 	if len(encoded) == 0 {
-		return nil // a live round has no note, and prepareCopy keeps it away from a whole copy
+		return nil // a live sync has no note, and prepareCopy keeps it away from a whole copy
 	}
 	if held.Taken == 0 || held.Empty() {
 		return nil // the copy is unfinished or empty, so no consistent data is replaced
@@ -90,15 +90,15 @@ func descends(encoded []byte, held volumes.Held) error {
 	return nil
 }
 
-// receive makes a round on a copy, and keeps the state that it replaces.
-func (h *Host) receive(ctx context.Context, conn io.ReadWriter, r volumerpc.Round, held volumes.Held) (treesync.Result, error) {
+// receive applies a sync to a copy, and keeps the state that it replaces.
+func (h *Host) receive(ctx context.Context, conn io.ReadWriter, r volumerpc.SyncRequest, held volumes.Held) (treesync.Result, error) {
 	var sent note
 	o := treesync.ReceiveOptions{Dry: r.Mode == volumerpc.Dry, Accept: func(encoded []byte) error {
-		_ = json.Unmarshal(encoded, &sent) // a live round has none, and descends refuses a damaged one
+		_ = json.Unmarshal(encoded, &sent) // a live sync has none, and descends refuses a damaged one
 		return descends(encoded, held)
 	}}
 	o.Keep = &treesync.Keeping{
-		GiveWay: func(free int64) bool { return h.freeForRound(ctx, free) },
+		GiveWay: func(free int64) bool { return h.freeForSync(ctx, free) },
 		Needed: func(before, after treesync.Contents) (bool, error) {
 			hadData := before.Files > 0 && !h.copyIsBare(held.ID)
 			empties := hadData && (sent.Bare || after.Files == 0)
@@ -109,15 +109,15 @@ func (h *Host) receive(ctx context.Context, conn io.ReadWriter, r volumerpc.Roun
 	return result, h.disk.explained(ctx, err)
 }
 
-// tendStates rescues and thins the earlier states of a copy. Its round has succeeded, so a failure here
-// is only logged. The next round tries again.
+// tendStates rescues and thins the earlier states of a copy. Its sync has succeeded, so a failure here
+// is only logged. The next sync tries again.
 func (h *history) tendStates(ctx context.Context, held volumes.Held, mode volumerpc.Mode, size treesync.Totals) {
 	var err error
 	if mode == volumerpc.Instant {
 		err = h.tendBase(ctx, held, size) // first, because it reads the states that the others may take away
 	}
 	err = errors.Join(err, h.rescue(ctx, held.ID))
-	if mode == volumerpc.Instant { // in the last round of a move the tasks are waiting
+	if mode == volumerpc.Instant { // in the last sync of a move the tasks are waiting
 		err = errors.Join(err, h.thin(ctx, held))
 		h.beginJoin(ctx, held, size)
 	}
@@ -126,7 +126,7 @@ func (h *history) tendStates(ctx context.Context, held volumes.Held, mode volume
 	}
 }
 
-// copyIsBare reports whether the home had no data when it sent the last round to this node's copy.
+// copyIsBare reports whether the home had no data when it sent the last sync to this node's copy.
 func (h *Host) copyIsBare(id string) bool {
 	held, _ := h.volumes.Slot(id, volumes.Copy)
 	if held.Role != volumes.Copy {
@@ -137,7 +137,7 @@ func (h *Host) copyIsBare(id string) bool {
 	return err == nil && json.Unmarshal(encoded, &last) == nil && last.Bare
 }
 
-// prepareCopy returns the directory that a round writes to, and creates it if there is none.
+// prepareCopy returns the directory that a sync writes to, and creates it if there is none.
 func (h *Host) prepareCopy(ref volumes.Ref, mode volumerpc.Mode) (volumes.Held, error) {
 	if err := h.settle(ref.ID); err != nil {
 		return volumes.Held{}, err
@@ -146,9 +146,9 @@ func (h *Host) prepareCopy(ref volumes.Ref, mode volumerpc.Mode) (volumes.Held, 
 	l := knownLoss(held)
 	uncommittedLoss := l.Pinned != 0 && held.Taken < l.At
 	if err == nil && uncommittedLoss {
-		err = writeLoss(held, loss{}) // the round with that loss has not committed, so the next is judged anew
+		err = writeLoss(held, loss{}) // the sync with that loss has not committed, so the next is judged anew
 	}
-	// A whole copy is the fallback if the home is lost, and a live round would leave it inconsistent.
+	// A whole copy is the fallback if the home is lost, and a live sync would leave it inconsistent.
 	spoilsWholeCopy := mode == volumerpc.Live && held.Taken != 0
 	if err == nil && spoilsWholeCopy {
 		err = errkind.Errorf(errdefs.ErrFailedPrecondition, "the copy of volume %s is complete, and a sync without a snapshot would make it inconsistent", ref.Name)
@@ -156,7 +156,7 @@ func (h *Host) prepareCopy(ref volumes.Ref, mode volumerpc.Mode) (volumes.Held, 
 	return held, err
 }
 
-// settle finishes or discards an interrupted round on the copy of a volume, and makes the volume's
+// settle finishes or discards an interrupted sync on the copy of a volume, and makes the volume's
 // metadata agree with treesync's note. The caller holds the lane receiving.
 func (h *Host) settle(id string) error {
 	held, ok := h.volumes.Slot(id, volumes.Copy)
@@ -164,7 +164,7 @@ func (h *Host) settle(id string) error {
 		return nil // the node has nothing of the volume, or is its home
 	}
 	if !slices.Contains(h.volumes.Present(), held) {
-		return nil // the copy's files were deleted or unmounted, and the next round begins anew
+		return nil // the copy's files were deleted or unmounted, and the next sync begins anew
 	}
 	recorded := note{Epoch: held.Epoch, Taken: held.Taken, Lineage: held.Lineage}
 	if _, err := os.Lstat(held.Work); errors.Is(err, fs.ErrNotExist) && held.Taken != 0 {

@@ -20,7 +20,7 @@ import (
 // directories that any node still has: the home that tasks write to, standby copies, snapshots, and data that was set
 // aside as a local volume under another name. This file lists those directories of one node.
 
-// The roles that only a [Piece] can have, in addition to those of a [Held].
+// The roles that only a [DataDir] can have, in addition to those of a [Held].
 const (
 	// Mirror is the last snapshot of a home.
 	Mirror Role = "mirror"
@@ -30,9 +30,9 @@ const (
 	Local Role = "local"
 )
 
-// Piece is any directory on this node with data of a volume, whether or not the swarm still uses it. For
+// DataDir is any directory on this node with data of a volume, whether or not the swarm still uses it. For
 // a directory that is no longer used, Ref and Lineage have their last values, and Work may be empty.
-type Piece struct {
+type DataDir struct {
 	Held
 	// Key identifies the directory on this node, also after it is renamed.
 	Key string
@@ -42,35 +42,35 @@ type Piece struct {
 	BeforeLoss bool
 }
 
-// Pieces returns all directories with volume data, sorted by path.
-func (s *Store) Pieces() (all []Piece) {
+// DataDirs returns all directories with volume data, sorted by path.
+func (s *Store) DataDirs() (all []DataDir) {
 	for _, h := range s.Held() {
-		p := Piece{Held: h}
+		d := DataDir{Held: h}
 		if !h.Role.hidden() {
 			// A home, open or closed, is visible under the volume's name, and may have a mirror.
-			p.Volume = h.Name
+			d.Volume = h.Name
 			mirror := Held{Ref: h.Ref, Role: Mirror, Data: s.MirrorData(h.ID)}
-			all = append(all, Piece{Held: mirror})
+			all = append(all, DataDir{Held: mirror})
 		}
-		all = append(all, p)
+		all = append(all, d)
 	}
-	all = append(all, s.localPieces()...)
+	all = append(all, s.localDataDirs()...)
 	for i := range all {
-		p := &all[i]
-		switch key := keyOf(p.Data); {
+		d := &all[i]
+		switch key := keyOf(d.Data); {
 		case key == "":
-			p.Key = "" // the directory does not exist, so it is dropped below
-		case p.Key == "": // a restored earlier state already has its key
-			p.Key = key
+			d.Key = "" // the directory does not exist, so it is dropped below
+		case d.Key == "": // a restored earlier state already has its key
+			d.Key = key
 		}
 	}
-	slices.SortFunc(all, func(a, b Piece) int { return cmp.Compare(a.Data, b.Data) })
-	return slices.DeleteFunc(all, func(p Piece) bool { return p.Key == "" })
+	slices.SortFunc(all, func(a, b DataDir) int { return cmp.Compare(a.Data, b.Data) })
+	return slices.DeleteFunc(all, func(d DataDir) bool { return d.Key == "" })
 }
 
-// localPieces returns the local volumes that could be promoted: those that were set aside, and ordinary
+// localDataDirs returns the local volumes that could be promoted: those that were set aside, and ordinary
 // named ones. It sets Key only for a restored earlier state.
-func (s *Store) localPieces() (all []Piece) {
+func (s *Store) localDataDirs() (all []DataDir) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for name, v := range s.vols {
@@ -86,17 +86,17 @@ func (s *Store) localPieces() (all []Piece) {
 			h.Taken = former.Taken
 			h.Lineage = former.Lineage
 		case meta.Swarm != nil:
-			continue // the swarm uses it, so Pieces gets it from Store.Held
+			continue // the swarm uses it, so DataDirs gets it from Store.Held
 		case anonymous:
 			continue // it has no name that could match a volume of the swarm
 		case len(meta.Options) > 0:
 			continue // its files are mounted from elsewhere
 		}
-		p := Piece{Held: h, Volume: name, BeforeLoss: meta.BeforeLoss}
+		d := DataDir{Held: h, Volume: name, BeforeLoss: meta.BeforeLoss}
 		if meta.Restored {
-			p.Key = s.keyOfAside(meta)
+			d.Key = s.keyOfAside(meta)
 		}
-		all = append(all, p)
+		all = append(all, d)
 	}
 	return all
 }
@@ -106,21 +106,21 @@ func (s *Store) Asides() (all []Held) {
 	if len(s.Diverged()) == 0 {
 		return nil // the usual case, which need not wait for the lock
 	}
-	for _, p := range s.localPieces() {
-		if p.Role == Aside {
-			all = append(all, p.Held)
+	for _, d := range s.localDataDirs() {
+		if d.Role == Aside {
+			all = append(all, d.Held)
 		}
 	}
 	return all
 }
 
 // BeforeLoss returns the states that were set aside because a volume lost most of its data, the oldest first.
-func (s *Store) BeforeLoss() []Piece {
+func (s *Store) BeforeLoss() []DataDir {
 	if len(s.Diverged()) == 0 {
 		return nil // the usual case, which need not wait for the lock
 	}
-	all := slices.DeleteFunc(s.localPieces(), func(p Piece) bool { return !p.BeforeLoss })
-	slices.SortFunc(all, func(a, b Piece) int { return cmp.Compare(a.Taken, b.Taken) })
+	all := slices.DeleteFunc(s.localDataDirs(), func(d DataDir) bool { return !d.BeforeLoss })
+	slices.SortFunc(all, func(a, b DataDir) int { return cmp.Compare(a.Taken, b.Taken) })
 	return all
 }
 
@@ -148,17 +148,17 @@ func (s *Store) AsideNames() (names []string) {
 // AsideLineages returns the lineages of the files that were set aside, by the ID and by the name that their
 // volume had.
 func (s *Store) AsideLineages() (byID, byName map[string][]descent.Lineage) {
-	for _, p := range s.localPieces() {
-		isTracedAside := p.Role == Aside && p.Lineage != ""
-		if !isTracedAside || p.Empty() {
+	for _, d := range s.localDataDirs() {
+		isTracedAside := d.Role == Aside && d.Lineage != ""
+		if !isTracedAside || d.Empty() {
 			continue
 		}
 		if byID == nil {
 			byID = map[string][]descent.Lineage{}
 			byName = map[string][]descent.Lineage{}
 		}
-		byID[p.ID] = append(byID[p.ID], p.Lineage)
-		byName[p.Name] = append(byName[p.Name], p.Lineage)
+		byID[d.ID] = append(byID[d.ID], d.Lineage)
+		byName[d.Name] = append(byName[d.Name], d.Lineage)
 	}
 	return byID, byName
 }
@@ -166,7 +166,7 @@ func (s *Store) AsideLineages() (byID, byName map[string][]descent.Lineage) {
 // MirrorData returns the directory with the files of a volume's mirror.
 func (d *disk) MirrorData(id string) string { return filepath.Join(d.Mirror(id), "data") }
 
-// SetMirrorAside turns the mirror of a home into a local volume. The mirror must already be synced to disk.
+// SetMirrorAside turns the mirror of a home into a local volume. The mirror must already be flushed to disk.
 func (s *Store) SetMirrorAside(home Ref) error {
 	return s.change(func() error {
 		// Create an empty volume that looks like a copy that was set aside, and then move the files into it.
@@ -188,19 +188,19 @@ func (s *Store) SetMirrorAside(home Ref) error {
 // hiddenUsage describes the directories that use disk space but that no container can mount, such as
 // copies and mirrors. They are reported as in use, because pruning does not remove them.
 func (s *Store) hiddenUsage(ctx context.Context) (list []volume.Volume, err error) {
-	for _, p := range s.Pieces() {
-		if p.Volume != "" {
+	for _, d := range s.DataDirs() {
+		if d.Volume != "" {
 			continue
 		}
-		size, err := diskUsage(ctx, p.Data)
+		size, err := diskUsage(ctx, d.Data)
 		if err != nil {
-			return nil, fmt.Errorf("measure the %s of volume %s: %w", p.Role, p.Name, err)
+			return nil, fmt.Errorf("measure the %s of volume %s: %w", d.Role, d.Name, err)
 		}
 		list = append(list, volume.Volume{
-			Name:       fmt.Sprintf("%s (%s)", p.Name, p.Role),
+			Name:       fmt.Sprintf("%s (%s)", d.Name, d.Role),
 			Driver:     SwarmDriver,
 			Scope:      "global",
-			Mountpoint: p.Data,
+			Mountpoint: d.Data,
 			CreatedAt:  time.Now().UTC().Format(time.RFC3339),
 			UsageData:  &volume.UsageData{RefCount: 1, Size: size},
 		})

@@ -14,19 +14,19 @@ import (
 	"skep/appliance/e2e/nodetest"
 )
 
-// rounds is what an observer outside the nodes has seen of a volume's rounds.
-type rounds struct {
+// observedSyncs is what an observer outside the nodes has seen of a volume's syncs.
+type observedSyncs struct {
 	// copied counts the new copies, and failed the freezes that lasted until max_pause.
 	copied, failed int
 	freezes        []time.Duration
 }
 
-func (r rounds) longestFreeze() time.Duration { return slices.Max(append(r.freezes, 0)) }
+func (r observedSyncs) longestFreeze() time.Duration { return slices.Max(append(r.freezes, 0)) }
 
-// watchRounds watches the task of a service for a number of rounds of its volume. If rounds cease, it returns fewer.
-func (r *rig) watchRounds(volume, service string, count int) (seen rounds) {
+// watchSyncs watches the task of a service for a number of syncs of its volume. If syncs cease, it returns fewer.
+func (r *rig) watchSyncs(volume, service string, count int) (seen observedSyncs) {
 	r.tb.Helper()
-	const nearMaxPause, patience = 9500 * time.Millisecond, 15 * time.Minute // a first copy is a round, too
+	const nearMaxPause, patience = 9500 * time.Millisecond, 15 * time.Minute // a first copy is a sync, too
 	// A freeze that does not take at once is tried again after a brief thaw, and counts as one.
 	const poll, briefThaw = 2 * time.Millisecond, 30 * time.Millisecond
 	home := r.node(r.volumes()[volume].Home)

@@ -3,27 +3,27 @@ package api
 import "time"
 
 // A swarm volume leaves data on several nodes: the live directory on its home node, standby copies, the home's
-// last snapshot (the mirror), and directories that were set aside when other data replaced them. Each such directory
-// is a "piece". "skep volume ls --all" lists them, and a user names one by its ID to promote it, which makes it the
+// last snapshot (the mirror), and directories that were set aside when other data replaced them. Each of these is a
+// "data directory". "skep volume ls --all" lists them, and a user names one by its ID to promote it, which makes it the
 // volume's data, or to discard it.
 
-// Pieces is the reply to GET /skep/volume-data: all data of volumes, on all nodes.
-type Pieces struct {
+// DataDirs is the reply to GET /skep/volume-data: all data of volumes, on all nodes.
+type DataDirs struct {
 	Now     time.Time
-	Pieces  []Piece
+	Pieces  []DataDir
 	Unheard []Unheard `json:",omitzero"`
 }
 
 // Unheard is a node that has not said what it has.
 type Unheard struct{ Node, Why string }
 
-// Piece is a directory with data of a volume.
-type Piece struct {
+// DataDir is a directory with data of a volume.
+type DataDir struct {
 	// ID names it in skep volume promote. It stays the same while the directory stays on its node.
 	ID string
 	// Volume is the name of the volume that it belongs or belonged to.
 	Volume, Node, NodeID string
-	Kind                 PieceKind
+	Kind                 DataDirKind
 	// Local is the name under which a container on the node can mount it, if any.
 	Local string `json:",omitzero"`
 	// Whole is set if it can be used. Taken is the instant that it shows, if it is a copy.
@@ -36,26 +36,26 @@ type Piece struct {
 	Recorded bool `json:",omitzero"`
 }
 
-// PieceKind is what a piece is to its volume.
-type PieceKind string
+// DataDirKind is what a data directory is to its volume.
+type DataDirKind string
 
 // The kinds.
 const (
-	PieceHome    PieceKind = "home"
-	PieceStandby PieceKind = "standby"
-	// PieceArriving is the target of a move, and Unpacked a backup that is being restored.
-	PieceArriving PieceKind = "arriving"
-	PieceUnpacked PieceKind = "unpacked backup"
-	PieceMirror   PieceKind = "mirror"
-	PieceSetAside PieceKind = "set aside"
-	// PieceEarlier is a state that a standby once had, and PieceBeforeLoss one that stays until a user discards it.
-	PieceEarlier    PieceKind = "earlier"
-	PieceBeforeLoss PieceKind = "before a loss"
-	// PieceLeftBehind is a directory that a move or a task has left, or a standby that is no longer needed.
-	PieceLeftBehind PieceKind = "left behind"
-	// PieceOfFormerSwarm is data of a volume that this swarm has no record of.
-	PieceOfFormerSwarm PieceKind = "former swarm"
-	PieceLocal         PieceKind = "local"
+	DataDirHome    DataDirKind = "home"
+	DataDirStandby DataDirKind = "standby"
+	// DataDirArriving is the target of a move, and Unpacked a backup that is being restored.
+	DataDirArriving DataDirKind = "arriving"
+	DataDirUnpacked DataDirKind = "unpacked backup"
+	DataDirMirror   DataDirKind = "mirror"
+	DataDirSetAside DataDirKind = "set aside"
+	// DataDirEarlier is a state that a standby once had, and DataDirBeforeLoss one that stays until a user discards it.
+	DataDirEarlier    DataDirKind = "earlier"
+	DataDirBeforeLoss DataDirKind = "before a loss"
+	// DataDirLeftBehind is a directory that a move or a task has left, or a standby that is no longer needed.
+	DataDirLeftBehind DataDirKind = "left behind"
+	// DataDirOfFormerSwarm is data of a volume that this swarm has no record of.
+	DataDirOfFormerSwarm DataDirKind = "former swarm"
+	DataDirLocal         DataDirKind = "local"
 )
 
 // VolumeHoldersPath is the route for the nodes that have the local volumes in the parameters name.

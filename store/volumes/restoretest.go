@@ -8,13 +8,13 @@ import (
 	"skep/store/object"
 )
 
-// A backup is verified, and a dump is loaded, in a trial: an isolated container with the image and the secrets of a
-// service that uses the volume, and with a scratch volume in place of the real one. This file chooses that service, and
-// describes the container. Package exec/tasks runs it.
+// A backup is verified, and a dump is loaded, in a restore test: an isolated container with the image and the secrets
+// of a service that uses the volume, and with a scratch volume in place of the real one. This file chooses that
+// service, and describes the container. Package exec/tasks runs it.
 
-// TrialUser returns the service to use for the trials of a volume. It prefers a long-running service that writes to the
-// volume, such as the database itself. It returns false if no service mounts the volume.
-func TrialUser(s *store.Snapshot, v *object.Volume) (User, bool) {
+// RestoreTestUser returns the service to use for the restore tests of a volume. It prefers a long-running service that
+// writes to the volume, such as the database itself. It returns false if no service mounts the volume.
+func RestoreTestUser(s *store.Snapshot, v *object.Volume) (User, bool) {
 	users := NewUsage(s).Users(v)
 	if len(users) == 0 {
 		return User{}, false
@@ -35,7 +35,7 @@ func TrialUser(s *store.Snapshot, v *object.Volume) (User, bool) {
 	return slices.MinFunc(users, func(a, b User) int { return penalty(a) - penalty(b) }), true
 }
 
-// AlsoWritten returns the names of the swarm's other volumes that a user of v can write to. The trial
+// AlsoWritten returns the names of the swarm's other volumes that a user of v can write to. The restore test
 // that loads a dump has empty directories in their place, and keeps nothing of them.
 func AlsoWritten(s *store.Snapshot, v *object.Volume, user User) (names []string) {
 	for _, use := range UsesIn(s, user.Service, max(user.Slot, 1)) {
@@ -47,9 +47,9 @@ func AlsoWritten(s *store.Snapshot, v *object.Volume, user User) (names []string
 	return slices.Compact(names)
 }
 
-// TrialCompanions returns the names of the other volumes of v's backup set that [TrialUser] mounts.
-func TrialCompanions(s *store.Snapshot, v *object.Volume) (names []string) {
-	user, used := TrialUser(s, v)
+// RestoreTestCompanions returns the names of the other volumes of v's backup set that [RestoreTestUser] mounts.
+func RestoreTestCompanions(s *store.Snapshot, v *object.Volume) (names []string) {
+	user, used := RestoreTestUser(s, v)
 	if !used {
 		return nil
 	}
@@ -62,10 +62,10 @@ func TrialCompanions(s *store.Snapshot, v *object.Volume) (names []string) {
 	return names
 }
 
-// TrialTask returns a task of [TrialUser] with its secrets and configs, in the form in which a node gets its tasks. It
-// returns nil if there is no such service or node. The task is never stored.
-func TrialTask(s *store.Snapshot, v *object.Volume, node string) *object.Assignment {
-	user, used := TrialUser(s, v)
+// RestoreTestTask returns a task of [RestoreTestUser] with its secrets and configs, in the form in which a node gets
+// its tasks. It returns nil if there is no such service or node. The task is never stored.
+func RestoreTestTask(s *store.Snapshot, v *object.Volume, node string) *object.Assignment {
+	user, used := RestoreTestUser(s, v)
 	n, exists := s.Nodes.Get(node)
 	if !used || !exists {
 		return nil

@@ -7,9 +7,9 @@ import (
 	"skep/store/object"
 )
 
-// Trial is a request to restore a backup into scratch space, without touching the volume or its tasks. [Nodes.Verify]
-// uses it to test a backup, and [Nodes.Load] to turn a database dump back into files.
-type Trial struct {
+// RestoreTest is a request to restore a backup into scratch space, without touching the volume or its tasks.
+// [Nodes.Verify] uses it to test a backup, and [Nodes.Load] to turn a database dump back into files.
+type RestoreTest struct {
 	Ref
 	Repository Repository
 	// Snapshot is the ID of the backup.
@@ -37,13 +37,13 @@ type Proof struct {
 }
 
 // Load implements [Nodes].
-func (c *Client) Load(ctx context.Context, node string, req Trial, progress Progress) (Result, error) {
-	r, err := c.doAt(ctx, node, request{Op: opLoad, Trial: req}, req.Repository, progress)
+func (c *Client) Load(ctx context.Context, node string, req RestoreTest, progress Progress) (Result, error) {
+	r, err := c.doAt(ctx, node, request{Op: opLoad, RestoreTest: req}, req.Repository, progress)
 	return r.Result, err
 }
 
 // Verify implements [Nodes].
-func (c *Client) Verify(ctx context.Context, node string, req Trial) (Proof, error) {
-	r, err := c.doAt(ctx, node, request{Op: opVerify, Trial: req}, req.Repository, nil)
+func (c *Client) Verify(ctx context.Context, node string, req RestoreTest) (Proof, error) {
+	r, err := c.doAt(ctx, node, request{Op: opVerify, RestoreTest: req}, req.Repository, nil)
 	return r.Proof, err
 }

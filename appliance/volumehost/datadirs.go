@@ -16,17 +16,17 @@ import (
 	rules "skep/store/volumes"
 )
 
-// After a failure, a user may have to choose the data with which a volume continues. A piece ([rules.Piece]) is any
-// candidate on a node, one row of "skep volume ls --all": the volume's own directory, a copy, a mirror, an earlier
+// After a failure, a user may have to choose the data with which a volume continues. A data directory ([rules.DataDir])
+// is any candidate on a node, one row of "skep volume ls --all": the volume's own directory, a copy, a mirror, an earlier
 // state of a copy, or a directory that was set aside, which means renamed to a local volume. This file lists the
-// pieces, prepares the one that a user has promoted, and deletes one that a user discards.
+// data directories, prepares the one that a user has promoted, and deletes one that a user discards.
 
-// measureFor is how long one request measures pieces. The rest stay unmeasured.
+// measureFor is how long one request measures data directories. The rest stay unmeasured.
 const measureFor = 15 * time.Second
 
-// Pieces implements [volumerpc.Node]. It lists every directory with data on this node, also those that
+// DataDirs implements [volumerpc.Node]. It lists every directory with data on this node, also those that
 // the swarm does not use, so that a user can choose the one with which a volume goes on.
-func (h *Host) Pieces(ctx context.Context, m volumerpc.Measure) (all []rules.Piece) {
+func (h *Host) DataDirs(ctx context.Context, m volumerpc.Measure) (all []rules.DataDir) {
 	ctx, cancel := context.WithTimeout(ctx, cmp.Or(m.HomesFor, measureFor))
 	defer cancel()
 	if m.All {
@@ -35,20 +35,20 @@ func (h *Host) Pieces(ctx context.Context, m volumerpc.Measure) (all []rules.Pie
 	if err := h.volumes.EndRehearsal(); err != nil {
 		h.log.WarnContext(ctx, "could not convert the volumes of a restore test to local volumes", "err", err)
 	}
-	for _, p := range h.volumes.Pieces() {
-		out := rules.Piece{
-			Key: p.Key, Role: rules.Role(p.Role), ID: p.ID, Name: p.Name, Epoch: p.Epoch, Lineage: p.Lineage, Volume: p.Volume,
-			Taken: p.Taken, Empty: p.Empty(), BeforeLoss: p.BeforeLoss, Size: unmeasured.Size, Files: unmeasured.Files,
+	for _, d := range h.volumes.DataDirs() {
+		out := rules.DataDir{
+			Key: d.Key, Role: rules.Role(d.Role), ID: d.ID, Name: d.Name, Epoch: d.Epoch, Lineage: d.Lineage, Volume: d.Volume,
+			Taken: d.Taken, Empty: d.Empty(), BeforeLoss: d.BeforeLoss, Size: unmeasured.Size, Files: unmeasured.Files,
 		}
-		if p.Role == volumes.Mirror {
-			out.Taken = h.takenOf(p.ID)
+		if d.Role == volumes.Mirror {
+			out.Taken = h.takenOf(d.ID)
 		}
-		mountable := p.Volume != ""
+		mountable := d.Volume != ""
 		out.Whole = out.Taken != 0 || mountable
-		askedAsHome := m.HomesFor > 0 && p.Role == volumes.Home
-		askedByName := m.Name == p.Name || slices.Contains(m.More, p.Name)
+		askedAsHome := m.HomesFor > 0 && d.Role == volumes.Home
+		askedByName := m.Name == d.Name || slices.Contains(m.More, d.Name)
 		if m.All || askedAsHome || askedByName {
-			if size, last, err := treesync.LastWrite(ctx, p.Data); err == nil {
+			if size, last, err := treesync.LastWrite(ctx, d.Data); err == nil {
 				out.Size = size.Size
 				out.Files = size.Files
 				out.Written = last.UnixNano()
@@ -59,40 +59,40 @@ func (h *Host) Pieces(ctx context.Context, m volumerpc.Measure) (all []rules.Pie
 	return h.appendEarlierStates(all)
 }
 
-// prepareForPromotion sets aside the piece with the given key, because the store can make such data the volume's home
-// only from a local volume. If the node crashes before the activation, the user finds the data in that local volume.
-// The caller holds the lanes of ref, so no other request works on that volume.
+// prepareForPromotion sets aside the data directory with the given key, because the store can make such data the
+// volume's home only from a local volume. If the node crashes before the activation, the user finds the data in that
+// local volume. The caller holds the lanes of ref, so no other request works on that volume.
 func (h *Host) prepareForPromotion(ctx context.Context, ref volumes.Ref, key string) error {
-	pieces := h.volumes.Pieces()
-	i := slices.IndexFunc(pieces, func(p volumes.Piece) bool { return p.Key == key })
+	dirs := h.volumes.DataDirs()
+	i := slices.IndexFunc(dirs, func(d volumes.DataDir) bool { return d.Key == key })
 	if i < 0 { // no directory has the key, so it may be that of an earlier state
 		for _, e := range h.allStates() {
 			if e.key() == key {
 				return h.setStateAside(ctx, e, false)
 			}
 		}
-		return nil // the activation reports that the piece is gone
+		return nil // the activation reports that the data directory is gone
 	}
-	p := pieces[i]
+	d := dirs[i]
 	switch {
-	case p.Role == volumes.Mirror:
+	case d.Role == volumes.Mirror:
 		// Only this volume's own mirror can be used: we hold its lane, so no snapshot changes it now.
-		consistent := p.ID == ref.ID && h.takenOf(p.ID) != 0
+		consistent := d.ID == ref.ID && h.takenOf(d.ID) != 0
 		if !consistent {
-			return errkind.Errorf(errdefs.ErrFailedPrecondition, "the mirror of volume %s is no longer a consistent snapshot", p.Name)
+			return errkind.Errorf(errdefs.ErrFailedPrecondition, "the mirror of volume %s is no longer a consistent snapshot", d.Name)
 		}
-		// A mirror is never synced, and a home must survive a power cut.
-		if err := durable.SyncDisk(p.Data); err != nil {
+		// A mirror is never flushed to disk, and a home must survive a power cut.
+		if err := durable.SyncDisk(d.Data); err != nil {
 			return err
 		}
-		return h.volumes.SetMirrorAside(p.Ref)
-	case p.Role == volumes.Aside, p.Role == volumes.Local:
+		return h.volumes.SetMirrorAside(d.Ref)
+	case d.Role == volumes.Aside, d.Role == volumes.Local:
 		return nil // it is a local volume already
-	case p.ID == ref.ID:
+	case d.ID == ref.ID:
 		return nil // the volume's own directories have other origins, so the activation refuses it
 	default:
 		// It has another ID, so it belongs to a volume of a former swarm.
-		return h.setAside(ctx, volumerpc.Ref(p.Ref), volumerpc.Role(p.Role), false)
+		return h.setAside(ctx, volumerpc.Ref(d.Ref), volumerpc.Role(d.Role), false)
 	}
 }
 
@@ -111,12 +111,12 @@ func (h *history) Discard(ctx context.Context, key string) error {
 			}
 		}
 	}
-	p, found := h.asideWith(key)
+	d, found := h.asideWith(key)
 	switch {
 	case !found:
 		return nil
-	case p.Role != volumes.Aside:
-		return errkind.Errorf(errdefs.ErrFailedPrecondition, "cannot delete that data of volume %s: only data of the kind 'set aside' or 'before a loss' can be discarded", p.Name)
+	case d.Role != volumes.Aside:
+		return errkind.Errorf(errdefs.ErrFailedPrecondition, "cannot delete that data of volume %s: only data of the kind 'set aside' or 'before a loss' can be discarded", d.Name)
 	}
-	return h.volumes.Remove(ctx, p.Volume, false)
+	return h.volumes.Remove(ctx, d.Volume, false)
 }

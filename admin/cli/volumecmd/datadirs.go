@@ -14,7 +14,7 @@ import (
 )
 
 // listAll implements skep volume ls --all. It lists every directory with data of a volume, on every node: the data
-// in use, its copies, and older data that was kept. The API calls such a directory a piece. Its ID is the argument
+// in use, its copies, and older data that was kept. The ID of such a data directory is the argument
 // for skep volume promote --data and skep volume discard.
 func (c commands) listAll(ctx context.Context, cmd *cobra.Command) error {
 	format, _ := cmd.Flags().GetString("format") // it is one of Docker's flags
@@ -26,7 +26,7 @@ func (c commands) listAll(ctx context.Context, cmd *cobra.Command) error {
 	if cmd.Flags().NFlag() > allowed {
 		return errors.New("--all can only be combined with --format json")
 	}
-	var all api.Pieces
+	var all api.DataDirs
 	if err := c.get(ctx, "/skep/volume-data", &all); err != nil {
 		return err
 	}
@@ -37,39 +37,39 @@ func (c commands) listAll(ctx context.Context, cmd *cobra.Command) error {
 		return apiclient.PrintJSONLines(c.docker.Out(), all.Pieces)
 	}
 	rows := [][]string{{"VOLUME", "NODE", "KIND", "SIZE", "FILES", "LAST WRITE", "ID", "NOTE"}}
-	for _, p := range all.Pieces {
-		rows = append(rows, pieceRow(all.Now, p))
+	for _, d := range all.Pieces {
+		rows = append(rows, dataDirRow(all.Now, d))
 	}
 	return c.table(rows)
 }
 
-// pieceRow returns the cells of the table for one piece. Unknown values are left empty.
-func pieceRow(now time.Time, p api.Piece) []string {
+// dataDirRow returns the cells of the table for one data directory. Unknown values are left empty.
+func dataDirRow(now time.Time, d api.DataDir) []string {
 	var bytes, files, written, note string
-	id := p.ID
-	if p.Size >= 0 {
-		bytes, files = size(p.Size), strconv.FormatInt(p.Files, 10)
+	id := d.ID
+	if d.Size >= 0 {
+		bytes, files = size(d.Size), strconv.FormatInt(d.Files, 10)
 	}
-	if !p.LastWrite.IsZero() {
-		written = api.Age(now, p.LastWrite) + " ago"
+	if !d.LastWrite.IsZero() {
+		written = api.Age(now, d.LastWrite) + " ago"
 	}
 	switch {
-	case p.Recorded:
+	case d.Recorded:
 		// Its node has not answered, so no command could use the ID.
 		id = ""
 		note = "as last recorded"
-	case !p.Whole: // it cannot be used
+	case !d.Whole: // it cannot be used
 		note = "not whole"
-	case p.Kind == api.PieceEarlier || p.Kind == api.PieceBeforeLoss:
+	case d.Kind == api.DataDirEarlier || d.Kind == api.DataDirBeforeLoss:
 		// A user looks for the state before a mistake, and an age such as 3h is too coarse for that.
-		note = "taken " + p.Taken.Local().Format(time.DateTime)
-		if p.Local != "" {
-			note += ", local volume " + p.Local
+		note = "taken " + d.Taken.Local().Format(time.DateTime)
+		if d.Local != "" {
+			note += ", local volume " + d.Local
 		}
-	case p.Local != "" && p.Local != p.Volume:
-		note = "local volume " + p.Local
-	case !p.Taken.IsZero():
-		note = "taken " + api.Age(now, p.Taken) + " ago"
+	case d.Local != "" && d.Local != d.Volume:
+		note = "local volume " + d.Local
+	case !d.Taken.IsZero():
+		note = "taken " + api.Age(now, d.Taken) + " ago"
 	}
-	return []string{p.Volume, p.Node, string(p.Kind), bytes, files, written, id, note}
+	return []string{d.Volume, d.Node, string(d.Kind), bytes, files, written, id, note}
 }

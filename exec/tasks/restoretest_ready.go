@@ -9,10 +9,10 @@ import (
 	"github.com/prometheus/procfs"
 )
 
-// A trial (trial.go) runs a service's program on restored data, and must wait until that program has started. No single
-// sign shows this for every program. A database listens while it still replays its log, and an image's script may run a
-// temporary server that passes the health check. But a program that has started and has no clients is idle. So we
-// combine three signs: health, listening, and idleness ("rest").
+// A restore test (restoretest.go) runs a service's program on restored data, and must wait until that program has
+// started. No single sign shows this for every program. A database listens while it still replays its log, and an
+// image's script may run a temporary server that passes the health check. But a program that has started and has no
+// clients is idle. So we combine three signs: health, listening, and idleness ("rest").
 
 const (
 	readyPoll = 100 * time.Millisecond
@@ -25,7 +25,7 @@ const (
 	// unrest is subtracted from the idle time by each poll that finds the program busy. The time is not
 	// reset, so a program with a little periodic work still becomes ready.
 	unrest = 5 * readyPoll
-	// These limit the waits: some health checks need the network, which a trial lacks, and some programs are
+	// These limit the waits: some health checks need the network, which a restore test lacks, and some programs are
 	// never idle.
 	waitForHealth = 2 * time.Minute
 	waitForRest   = 10 * time.Minute
@@ -57,7 +57,7 @@ func (s signs) ready() bool {
 
 // AwaitReady returns when the container's program seems to have started, and reports whether it listens. The program is
 // expected to listen if patient is set or the container exposes a port. processes lists the PIDs in a container.
-func (t *Trial) AwaitReady(ctx context.Context, patient bool, processes func(id string) ([]int, error)) (listening bool, err error) {
+func (t *RestoreTest) AwaitReady(ctx context.Context, patient bool, processes func(id string) ([]int, error)) (listening bool, err error) {
 	tick := time.NewTicker(readyPoll)
 	defer tick.Stop()
 	var s signs

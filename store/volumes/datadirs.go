@@ -37,10 +37,10 @@ const (
 	Local Role = "local"
 )
 
-// Piece is one directory with volume data on one node, as that node reports it. It is a row of
+// DataDir is one directory with volume data on one node, as that node reports it. It is a row of
 // "skep volume ls --all", and a candidate for a promotion. Nodes exchange it as JSON, so the names of its
 // fields are a format.
-type Piece struct {
+type DataDir struct {
 	// Node is the ID of the node that has the directory.
 	Node string `json:"-"`
 	// Key identifies the directory on that node. It is empty if the node has not reported one.
@@ -70,55 +70,55 @@ type Piece struct {
 	Size, Files, Written int64
 }
 
-// Handle returns the short ID by which users refer to a piece.
-func (p *Piece) Handle() string {
-	key := cmp.Or(p.Key, p.ID+" "+string(p.Role))
-	sum := sha256.Sum256([]byte(p.Node + " " + key))
+// Handle returns the short ID by which users refer to a data directory.
+func (d *DataDir) Handle() string {
+	key := cmp.Or(d.Key, d.ID+" "+string(d.Role))
+	sum := sha256.Sum256([]byte(d.Node + " " + key))
 	return hex.EncodeToString(sum[:4])
 }
 
-// Serves reports whether the swarm currently uses p for v, as its home or as a copy.
-func (p *Piece) Serves(v *object.Volume) bool {
-	isHomeOrCopy := p.Role == Home || p.Role == Closed || p.Role == Copy
-	return p.ID == v.ID && isHomeOrCopy
+// Serves reports whether the swarm currently uses d for v, as its home or as a copy.
+func (d *DataDir) Serves(v *object.Volume) bool {
+	isHomeOrCopy := d.Role == Home || d.Role == Closed || d.Role == Copy
+	return d.ID == v.ID && isHomeOrCopy
 }
 
-// isHomeOf reports whether p is the home of v, according to v's record.
-func (p *Piece) isHomeOf(v *object.Volume) bool {
-	return p.Serves(v) && p.Node == v.Home && p.Role != Copy
+// isHomeOf reports whether d is the home of v, according to v's record.
+func (d *DataDir) isHomeOf(v *object.Volume) bool {
+	return d.Serves(v) && d.Node == v.Home && d.Role != Copy
 }
 
-// continues reports whether p has writes that other has missed. It is false if p has lost most of
+// continues reports whether d has writes that other has missed. It is false if d has lost most of
 // other's files, because those writes may then be an accidental deletion.
-func (p *Piece) continues(other Piece) bool {
-	measured := p.Files >= 0
-	lostFiles := measured && LosesMost(other.Files, p.Files, p.Files)
-	return descent.Misses(other.Lineage, p.Lineage) && !lostFiles
+func (d *DataDir) continues(other DataDir) bool {
+	measured := d.Files >= 0
+	lostFiles := measured && LosesMost(other.Files, d.Files, d.Files)
+	return descent.Misses(other.Lineage, d.Lineage) && !lostFiles
 }
 
-// Recorded returns the pieces that a node should have according to the volumes' records. Callers use it
+// Recorded returns the data directories that a node should have according to the volumes' records. Callers use it
 // for a node that cannot be asked.
-func Recorded(s *store.Snapshot, node string) (pieces []Piece) {
+func Recorded(s *store.Snapshot, node string) (dirs []DataDir) {
 	for v := range s.Volumes.All() {
-		p := Piece{Node: node, ID: v.ID, Name: v.Name, Size: -1, Files: -1}
+		d := DataDir{Node: node, ID: v.ID, Name: v.Name, Size: -1, Files: -1}
 		if c := CopyOn(v, node); c != nil {
-			p.Role = Copy
-			p.Epoch = c.Epoch
-			p.Shrinks = c.Shrinks
-			p.Whole = c.Taken != 0
-			p.Taken = c.Taken
-			pieces = append(pieces, p)
+			d.Role = Copy
+			d.Epoch = c.Epoch
+			d.Shrinks = c.Shrinks
+			d.Whole = c.Taken != 0
+			d.Taken = c.Taken
+			dirs = append(dirs, d)
 		} else if v.Home == node || v.Rival == node {
-			p.Role = Home
-			p.Epoch = v.Epoch
-			p.Volume = v.Name
-			p.Whole = true
-			p.Size = v.Size
-			p.Files = v.Files
-			pieces = append(pieces, p)
+			d.Role = Home
+			d.Epoch = v.Epoch
+			d.Volume = v.Name
+			d.Whole = true
+			d.Size = v.Size
+			d.Files = v.Files
+			dirs = append(dirs, d)
 		}
 	}
-	return pieces
+	return dirs
 }
 
 // LosesMost reports whether a change removes most of a directory's files. before and after are the
@@ -132,28 +132,28 @@ func LosesMost(before, after, kept int64) bool {
 }
 
 // newest returns the candidate that a user most probably wants as the data of v. candidates must not be
-// empty. all has the volume's pieces on every node, including those that are not candidates.
-func newest(v *object.Volume, candidates, all []Piece) Piece {
+// empty. all has the volume's data directories on every node, including those that are not candidates.
+func newest(v *object.Volume, candidates, all []DataDir) DataDir {
 	candidates = preferIntact(v, candidates, all)
-	latest := slices.DeleteFunc(slices.Clone(candidates), func(p Piece) bool {
-		return slices.ContainsFunc(candidates, func(other Piece) bool { return supersedes(v, other, p, all) })
+	latest := slices.DeleteFunc(slices.Clone(candidates), func(d DataDir) bool {
+		return slices.ContainsFunc(candidates, func(other DataDir) bool { return supersedes(v, other, d, all) })
 	})
 	if len(latest) == 0 {
 		// Every candidate is superseded by another, which takes damaged lineages.
 		latest = candidates
 	}
-	return slices.MaxFunc(latest, func(a, b Piece) int { return preference(v, &a, &b) })
+	return slices.MaxFunc(latest, func(a, b DataDir) int { return preference(v, &a, &b) })
 }
 
 // preferIntact returns the candidates that still have their files, or all candidates if none has.
 // Lineages cannot decide this: a deletion is a write, so a home that has lost its files counts as newer
 // than the copy that still has them.
-func preferIntact(v *object.Volume, candidates, all []Piece) []Piece {
+func preferIntact(v *object.Volume, candidates, all []DataDir) []DataDir {
 	// A copy that refuses to shrink shows that the home has lost most of its files.
-	homeLostFiles := slices.ContainsFunc(all, func(p Piece) bool { return p.Serves(v) && p.Shrinks })
-	intact := slices.DeleteFunc(slices.Clone(candidates), func(p Piece) bool {
-		isShrunkHome := homeLostFiles && p.isHomeOf(v)
-		return p.Empty || isShrunkHome
+	homeLostFiles := slices.ContainsFunc(all, func(d DataDir) bool { return d.Serves(v) && d.Shrinks })
+	intact := slices.DeleteFunc(slices.Clone(candidates), func(d DataDir) bool {
+		isShrunkHome := homeLostFiles && d.isHomeOf(v)
+		return d.Empty || isShrunkHome
 	})
 	if len(intact) == 0 {
 		return candidates
@@ -162,7 +162,7 @@ func preferIntact(v *object.Volume, candidates, all []Piece) []Piece {
 }
 
 // supersedes reports whether newer has later data of v than older, so that older should not be proposed.
-func supersedes(v *object.Volume, newer, older Piece, all []Piece) bool {
+func supersedes(v *object.Volume, newer, older DataDir, all []DataDir) bool {
 	if descent.Compare(older.Lineage, newer.Lineage) == descent.Ancestor {
 		return true
 	}
@@ -170,39 +170,39 @@ func supersedes(v *object.Volume, newer, older Piece, all []Piece) bool {
 		return false
 	}
 	// The home has come back with an older disk. If tasks have run on it since, it has diverged from the
-	// piece with the lost writes, and is not its ancestor. That piece still wins, because those writes are
+	// data directory with the lost writes, and is not its ancestor. That directory still wins, because those writes are
 	// the reason why the user is asked. Epochs do not help: a home that joins again gets a new one.
 	copyAgainstHome := older.isHomeOf(v) && newer.Serves(v)
 	asideAgainstCurrent := older.Serves(v) && coversAside(v, newer, all)
 	return (copyAgainstHome || asideAgainstCurrent) && newer.continues(older)
 }
 
-// coversAside reports whether p contains data that was set aside from v, or from another volume of v's
-// name. Either p is that data itself, or it has continued from that data under another record.
-func coversAside(v *object.Volume, p Piece, all []Piece) bool {
-	if p.Serves(v) {
+// coversAside reports whether d contains data that was set aside from v, or from another volume of v's
+// name. Either d is that data itself, or it has continued from that data under another record.
+func coversAside(v *object.Volume, d DataDir, all []DataDir) bool {
+	if d.Serves(v) {
 		return false
 	}
-	return slices.ContainsFunc(all, func(aside Piece) bool {
+	return slices.ContainsFunc(all, func(aside DataDir) bool {
 		sameVolume := aside.ID == v.ID || aside.Name == v.Name
 		isOwnAside := aside.Role == Aside && sameVolume
-		return isOwnAside && descent.Covers(p.Lineage, aside.Lineage)
+		return isOwnAside && descent.Covers(d.Lineage, aside.Lineage)
 	})
 }
 
-// preference compares two pieces of which neither supersedes the other. It is positive if a is the better
+// preference compares two data directories of which neither supersedes the other. It is positive if a is the better
 // data for v. The first criterion that tells them apart decides.
-func preference(v *object.Volume, a, b *Piece) int {
+func preference(v *object.Volume, a, b *DataDir) int {
 	sameVolume := a.ID == b.ID
 	haveLineages := a.Lineage != "" && b.Lineage != ""
 
-	// The piece that a user has chosen more recently wins.
+	// The data directory that a user has chosen more recently wins.
 	var byChoice int
 	if sameVolume && haveLineages {
 		byChoice = cmp.Compare(descent.Choice(a.Lineage, b.Lineage), descent.Choice(b.Lineage, a.Lineage))
 	}
 
-	// The higher epoch wins, unless each piece has writes that the other lacks. A home that has come back
+	// The higher epoch wins, unless each data directory has writes that the other lacks. A home that has come back
 	// with an older disk can get a new epoch, for example when a move fails.
 	var byEpoch int
 	diverged := descent.Misses(a.Lineage, b.Lineage) && descent.Misses(b.Lineage, a.Lineage)

@@ -25,11 +25,11 @@ func (e earlyError) Unwrap() error { return e.error }
 
 func cameEarly(err error) bool { return errors.As(err, new(earlyError)) }
 
-// trial is one attempt to use a backup, to verify it or to load its dump. It restores the backup into
+// restoreTest is one attempt to use a backup, to verify it or to load its dump. It restores the backup into
 // scratch space, and runs the user's commands in a container of the service that mounts that space.
-type trial struct {
+type restoreTest struct {
 	*restorer
-	volumerpc.Trial
+	volumerpc.RestoreTest
 	// from is the repository, and snapshot the backup in it. open sets both.
 	from     *restic.Repository
 	snapshot restic.Snapshot
@@ -42,7 +42,7 @@ type trial struct {
 
 // tryWithRetry runs attempt, and repeats it once, with a longer wait for the service, if a command in it has failed
 // too early. The first attempt may have changed the data, so each has its own scratch space.
-func (t *trial) tryWithRetry(ctx context.Context, hasRoom func(context.Context) error, attempt func(context.Context, tasks.Scratch) error) error {
+func (t *restoreTest) tryWithRetry(ctx context.Context, hasRoom func(context.Context) error, attempt func(context.Context, tasks.Scratch) error) error {
 	once := func() error {
 		return t.withCompanions(ctx, t.companions, map[string]string{}, hasRoom, attempt)
 	}
@@ -54,19 +54,19 @@ func (t *trial) tryWithRetry(ctx context.Context, hasRoom func(context.Context) 
 	return err
 }
 
-// service is the running container of a trial.
+// service is the running container of a restore test.
 type service struct {
-	*tasks.Trial
+	*tasks.RestoreTest
 	// listens is set if the service is known to be ready. A command that fails then did not come too early.
 	listens bool
 }
 
 // start runs the service on scratch space, and waits until it is ready.
-func (t *trial) start(ctx context.Context, scratch tasks.Scratch) (s service, err error) {
+func (t *restoreTest) start(ctx context.Context, scratch tasks.Scratch) (s service, err error) {
 	if t.Service == nil {
 		return s, fmt.Errorf("no service mounts volume %s, so there is no image in which to run the volume's commands: deploy the service first", t.Name)
 	}
-	if s.Trial, err = t.tasks.CreateTrial(ctx, t.Service, scratch); err != nil {
+	if s.RestoreTest, err = t.tasks.CreateRestoreTest(ctx, t.Service, scratch); err != nil {
 		return s, fmt.Errorf("create the service's container: %w", err)
 	}
 	root, err := os.OpenRoot(t.volumes.Path(scratch.Name))
@@ -85,7 +85,7 @@ func (t *trial) start(ctx context.Context, scratch tasks.Scratch) (s service, er
 }
 
 // execute runs a command in the service's container.
-func (t *trial) execute(ctx context.Context, s service, c command) error {
+func (t *restoreTest) execute(ctx context.Context, s service, c command) error {
 	began := time.Now()
 	err := c.run(ctx, t.containers, s.ID)
 	if err == nil || ctx.Err() != nil {
@@ -105,7 +105,7 @@ func (t *trial) execute(ctx context.Context, s service, c command) error {
 
 // feed runs a command with the dump as its standard input. With mustReadAll, a command that ends before
 // the end of the dump has failed, whatever its exit code is.
-func (t *trial) feed(ctx context.Context, s service, c command, mustReadAll bool) error {
+func (t *restoreTest) feed(ctx context.Context, s service, c command, mustReadAll bool) error {
 	feeding, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	out, in := io.Pipe()
@@ -159,7 +159,7 @@ func (i *input) Write(p []byte) (int, error) {
 
 // paced returns a function that reports the bytes done so far as progress, and sleeps as needed to keep to the rate
 // limit.
-func (t *trial) paced(ctx context.Context) func(done int64) {
+func (t *restoreTest) paced(ctx context.Context) func(done int64) {
 	began := time.Now()
 	return func(done int64) {
 		if t.progress != nil {
@@ -172,7 +172,7 @@ func (t *trial) paced(ctx context.Context) func(done int64) {
 }
 
 // timeFor returns the least time that the rate allows for some bytes.
-func (t *trial) timeFor(bytes int64) time.Duration {
+func (t *restoreTest) timeFor(bytes int64) time.Duration {
 	if t.Rate <= 0 {
 		return 0
 	}
@@ -180,8 +180,8 @@ func (t *trial) timeFor(bytes int64) time.Duration {
 	return time.Duration(min(float64(bytes)/float64(t.Rate), year) * float64(time.Second))
 }
 
-// open calls work, within the time limit, once the trial has its repository and snapshot.
-func (t *trial) open(ctx context.Context, work func(context.Context) error) error {
+// open calls work, within the time limit, once the restore test has its repository and snapshot.
+func (t *restoreTest) open(ctx context.Context, work func(context.Context) error) error {
 	return withRepository(ctx, t.Repository, func(from *restic.Repository) (err error) {
 		t.from = from
 		if t.snapshot, err = from.Find(ctx, t.Snapshot); err != nil {

@@ -15,12 +15,13 @@ import (
 	"skep/store/object"
 )
 
-// A backup is known to be good only once the service's own program has started on it. A trial is a container for that
-// test, and also for loading a database dump. It must not affect the real service, so it has no network and no access to
-// the service's data.
+// A backup is known to be good only once the service's own program has started on it. A restore test checks that in a
+// container, and such a container also loads a database dump. It must not affect the real service, so it has no network
+// and no access to the service's data.
 
-// Trial is a container with a service's image, command, variables, secrets and configs, which runs on restored data.
-type Trial struct {
+// RestoreTest is a container with a service's image, command, variables, secrets and configs, which runs on restored
+// data.
+type RestoreTest struct {
 	// ID is that of the container.
 	ID string
 	// Subpaths are the parts of the volume that it mounts. They must exist at its start.
@@ -28,7 +29,7 @@ type Trial struct {
 	c        *Controller
 }
 
-// Scratch is the local volume that a trial mounts in place of a swarm volume.
+// Scratch is the local volume that a restore test mounts in place of a swarm volume.
 type Scratch struct {
 	// Name is the name of the scratch volume, and also of the container. Replaces is the name of the real volume.
 	// Labels are the container's labels.
@@ -38,8 +39,8 @@ type Scratch struct {
 	Others map[string]string
 }
 
-// CreateTrial makes the container of a trial. The caller removes it, with its anonymous volumes.
-func (x *Executor) CreateTrial(ctx context.Context, a *object.Assignment, scratch Scratch) (*Trial, error) {
+// CreateRestoreTest makes the container of a restore test. The caller removes it, with its anonymous volumes.
+func (x *Executor) CreateRestoreTest(ctx context.Context, a *object.Assignment, scratch Scratch) (*RestoreTest, error) {
 	c, err := x.Controller(a)
 	if err != nil {
 		return nil, err
@@ -63,7 +64,7 @@ func (x *Executor) CreateTrial(ctx context.Context, a *object.Assignment, scratc
 	if err != nil {
 		return nil, err
 	}
-	t := &Trial{ID: made.ID, c: c}
+	t := &RestoreTest{ID: made.ID, c: c}
 	for _, m := range req.HostConfig.Mounts {
 		if m.Source == scratch.Name && m.VolumeOptions.Subpath != "" {
 			t.Subpaths = append(t.Subpaths, m.VolumeOptions.Subpath)
@@ -72,14 +73,14 @@ func (x *Executor) CreateTrial(ctx context.Context, a *object.Assignment, scratc
 	return t, nil
 }
 
-// isolate changes the request of a task into that of a trial.
+// isolate changes the request of a task into that of a restore test.
 func isolate(req container.CreateRequest, scratch Scratch) {
 	req.Labels = scratch.Labels // without those of a task, so that nothing takes it for one
 	var health container.HealthConfig
 	if req.Healthcheck != nil {
 		health = *req.Healthcheck
 	}
-	// Check often enough not to delay the trial, but leave idle periods for AwaitReady to see.
+	// Check often enough not to delay the restore test, but leave idle periods for AwaitReady to see.
 	health.Interval = 3 * time.Second
 	health.StartInterval = health.Interval
 	req.Healthcheck = &health
@@ -98,8 +99,8 @@ func isolate(req container.CreateRequest, scratch Scratch) {
 	}
 }
 
-// standIn returns the mount that a trial has in place of a task's mount m. The tested volume becomes the scratch volume,
-// other volumes become their own scratch volumes or empty anonymous ones, and no bind mount stays writable.
+// standIn returns the mount that a restore test has in place of a task's mount m. The tested volume becomes the scratch
+// volume, other volumes become their own scratch volumes or empty anonymous ones, and no bind mount stays writable.
 func standIn(m mount.Mount, scratch Scratch) mount.Mount {
 	empty := mount.Mount{Type: mount.TypeVolume, Target: m.Target}
 	restored := scratch.Others[m.Source]
@@ -133,15 +134,17 @@ func standIn(m mount.Mount, scratch Scratch) mount.Mount {
 	return readOnly
 }
 
-// ErrTrialEnded reports a trial whose program has ended by itself.
-var ErrTrialEnded = errors.New("the service's program exited")
+// ErrRestoreTestEnded reports a restore test whose program has ended by itself.
+var ErrRestoreTestEnded = errors.New("the service's program exited")
 
 // Start starts the container.
-func (t *Trial) Start(ctx context.Context) error { return t.c.x.Containers.StartInTurn(ctx, t.ID) }
+func (t *RestoreTest) Start(ctx context.Context) error {
+	return t.c.x.Containers.StartInTurn(ctx, t.ID)
+}
 
-// Ended returns nil while the container runs. Otherwise it says how the program has ended, usually as [ErrTrialEnded]
-// with the exit code and the last line of its log.
-func (t *Trial) Ended(ctx context.Context) error {
+// Ended returns nil while the container runs. Otherwise it says how the program has ended, usually as
+// [ErrRestoreTestEnded] with the exit code and the last line of its log.
+func (t *RestoreTest) Ended(ctx context.Context) error {
 	in, err := t.c.x.Containers.Inspect(ctx, t.ID, false)
 	switch {
 	case err != nil || in.State.Running:
@@ -149,10 +152,10 @@ func (t *Trial) Ended(ctx context.Context) error {
 	case in.State.OOMKilled:
 		return errors.New("the service's program ran out of memory")
 	}
-	return fmt.Errorf("%w with code %d%s", ErrTrialEnded, in.State.ExitCode, lastWords(": ", t.c.lastLogLine(ctx)))
+	return fmt.Errorf("%w with code %d%s", ErrRestoreTestEnded, in.State.ExitCode, lastWords(": ", t.c.lastLogLine(ctx)))
 }
 
 // Stop ends the container as it would end a task.
-func (t *Trial) Stop(ctx context.Context) error {
+func (t *RestoreTest) Stop(ctx context.Context) error {
 	return t.c.x.Containers.Stop(ctx, t.ID, "", new(t.c.grace()))
 }
