@@ -308,8 +308,11 @@ func TestNetworkPush_CorrectsALateReportOfAnEarlierSession(t *testing.T) {
 	run(t, func(t *testing.T, w *world) { //nolint:thelper // the body of the test
 		w.networked()
 		n1 := w.join("n1")
-		n1.told()
-		n1.programmed()
+		n2 := w.join("n2") // It stays busy after the report, so n1 is not also told that the task is drained.
+		for _, m := range []*replica{n1, n2} {
+			m.told()
+			m.programmed()
+		}
 		w.store.Write(t, func(tx *store.Tx) {
 			task, _ := tx.Base().Tasks.Get("t1")
 			task = task.Clone().(*object.Task)
