@@ -118,7 +118,6 @@ type GapReason string
 // The reasons.
 const (
 	GapDown        GapReason = "down"
-	GapOlder       GapReason = "older-version"
 	GapNoResponse  GapReason = "no-response"
 	GapDisabled    GapReason = "disabled"
 	GapNotRecorded GapReason = "not-recorded"

@@ -206,7 +206,7 @@ func (o credentialsOptions) handOver(ctx context.Context, docker command.Cli, c 
 		note(docker, "WARNING: an older certificate still grants access %s. To change a role, run 'skep credentials revoke' first.", apiclient.Printable(holderOf(earlier[i].UserCertificate)))
 	}
 	if len(known) > 0 {
-		note(docker, "Importing the file replaces the user's existing context. With docker or Skep 1.0.0, the user must remove that context first.")
+		note(docker, "Importing the file replaces the user's existing context. With docker, the user must remove that context first.")
 	}
 	_, err := fmt.Fprintf(docker.Out(), "Keep %s secret: it grants access to %s %s. On the user's computer, run:\n\n    skep context import my-swarm %s\n    skep context use my-swarm\n",
 		o.output, c.host, holderOf(made.Certificate), filepath.Base(o.output))

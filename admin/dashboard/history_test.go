@@ -398,9 +398,6 @@ func (p historyPage) missing(b *browser) {
 	b.see(".failure", "The events could not be loaded")
 	b.visit("#/history?since=2020-01-01T00:00:00Z&until=2020-01-02T00:00:00Z")
 	b.see(".failure", "more than 14 days ago")
-	p.fixtures.Delete(api.UsageHistoryPath)
-	b.visit("#/history?range=never")
-	b.see(".empty", "older version of Skep, which keeps no history")
 	p.serve(nil)
 }
 

@@ -13,7 +13,6 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/admin/api"
-	"skep/admin/engine/remote"
 	"skep/store"
 	"skep/store/object"
 )
@@ -61,9 +60,8 @@ func TestPlainContainers_SaysWhyANodeIsMissing(t *testing.T) {
 		}
 	}
 	for reason, err := range map[string]error{
-		"the node could not be asked: no route":                          errors.New("no route"),
-		"the node did not respond within 3s":                             context.DeadlineExceeded,
-		"the node runs an older version of Skep, so run 'skep ps' there": remote.ReplyError{Status: http.StatusNotFound},
+		"the node could not be asked: no route": errors.New("no route"),
+		"the node did not respond within 3s":    context.DeadlineExceeded,
 	} {
 		p.refuse(err)
 		expect(reason)

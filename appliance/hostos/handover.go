@@ -6,8 +6,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/containerd/errdefs"
-
 	"skep/appliance/wire/control"
 	"skep/pki"
 	"skep/store/pace"
@@ -67,8 +65,7 @@ func (n *Maintenance) awaitLastSyncs(ctx context.Context) error {
 		}
 		switch {
 		case err != nil:
-			// Managers of an earlier version do not have the route.
-			if errdefs.IsNotFound(err) || time.Since(answered) >= electionTimeout {
+			if time.Since(answered) >= electionTimeout {
 				return fmt.Errorf("ask the managers: %w", err)
 			}
 		case len(pending.Names) == 0:

@@ -58,7 +58,7 @@ type Membership interface {
 	SwarmID() string
 	// Session returns the number of sessions so far, and whether a leader seems to be within reach.
 	Session() (count uint64, reachable bool)
-	// Ask calls [Reply] on the leader. An earlier version answers "not found".
+	// Ask calls [Reply] on the leader.
 	Ask(context.Context, *Question) (*Answer, error)
 }
 

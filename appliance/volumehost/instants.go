@@ -106,7 +106,7 @@ func (is *instants) unclaimed(at int64, syncs int) map[string]*snapshot {
 }
 
 // ofMove returns the instant that the last sync of a move shows. Closed homes do not change, so all of one move fit
-// together. An earlier version's leader names no move.
+// together.
 func (is *instants) ofMove(id string, home volumes.Held) int64 {
 	is.mu.Lock()
 	defer is.mu.Unlock()

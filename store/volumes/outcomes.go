@@ -3,7 +3,6 @@ package volumes
 import (
 	"strings"
 
-	"skep/store/backupspec"
 	"skep/store/object"
 )
 
@@ -23,27 +22,12 @@ func Unmended(failure string) bool { return strings.Contains(failure, "could not
 // LastIsGone reports whether the last backup was found to be missing from its target.
 func LastIsGone(b *object.BackupStatus) bool { return b.Last != nil && b.Last.Flaw == object.FlawGone }
 
-// Shrunk reports whether a new backup holds so much less than the last that the volume may have lost its data.
+// Shrunk reports whether a new backup holds so much less than the last that the volume may have lost its data. The node
+// has compared it with the backups in the repository, and set the flaw.
 func Shrunk(made *object.Backup, b *object.BackupStatus) bool {
-	content := func(b *object.Backup) backupspec.Content {
-		if b == nil {
-			return backupspec.Content{}
-		}
-		return backupspec.Content{Files: b.Files, Size: b.Size, Dump: b.Dump}
-	}
-	current := content(made)
-	last := content(b.Last)
-	if made.Series != "" {
-		// Only a current node reports the series. It has compared the backup with those in the repository, and set
-		// the flaw. Earlier versions marked no backups there, so a volume that is still empty keeps its mark.
-		stillEmpty := b.Emptied && made.Size == 0
-		return made.Flaw == object.FlawShrunk || stillEmpty
-	}
-	// A node of an earlier version has compared nothing, so the record's last backup is the measure. The
-	// mark stays until the data has grown back: otherwise the second small backup would clear it.
-	grownBack := current.Size > 0 && last.Shrunk(current)
-	stillEmptied := b.Emptied && !grownBack
-	return current.Shrunk(last) || stillEmptied
+	// A repository may have no mark for the loss, so a volume that is still empty keeps that of its record.
+	stillEmpty := b.Emptied && made.Size == 0
+	return made.Flaw == object.FlawShrunk || stillEmpty
 }
 
 // NoteProof records the outcome of a verification in v's backup status. tried is the backup that was verified, with its

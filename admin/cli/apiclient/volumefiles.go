@@ -33,7 +33,7 @@ func (c VolumeFiles) url(route, volume, path string, more ...string) string {
 // does for Docker's own client.
 func explain(err error) error {
 	if errors.Is(err, ErrNoRoute) {
-		return errors.New("the server or the volume's node cannot copy the files of volumes: it is not a Skep node, or runs an older version")
+		return errors.New("the server or the volume's node cannot copy the files of volumes: it is not a Skep node")
 	}
 	if HasStatus(err, http.StatusNotFound) {
 		return errkind.Errorf(errdefs.ErrNotFound, "%w", err)

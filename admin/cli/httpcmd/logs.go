@@ -204,8 +204,7 @@ func (l *logs) read(ctx context.Context, s *source) ([]line, error) {
 	}
 }
 
-// ask returns the requests of a reply that the filter selects, because an older node does not apply it,
-// and the number of all.
+// ask returns the requests of a reply that the filter selects, and the number of all.
 func (l *logs) ask(ctx context.Context, s *source, timeout time.Duration, params ...string) (lines []line, got int, err error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()

@@ -100,5 +100,5 @@ func outcome(docker command.Cli, r api.Renewing, status api.HTTPStatus) (done bo
 // post is [apiclient.Post] for a route that only Skep has.
 func post(ctx context.Context, docker command.Cli, path string, sent, to any) error {
 	err := apiclient.Post(ctx, docker.Client(), path, sent, to)
-	return apiclient.IfNoRoute(err, "the server does not support this command: it is not a Skep node, or runs an older version")
+	return apiclient.IfNoRoute(err, "the server does not support this command: it is not a Skep node")
 }

@@ -50,7 +50,7 @@ func (s *session) noteAnswers(ctx context.Context, d plan.Docker, g *plan.Group)
 	}
 	passed := make([]bool, len(verdicts))
 	for i, v := range verdicts {
-		passed[i] = len(v.failures) == 0 && !v.untried
+		passed[i] = len(v.failures) == 0
 	}
 	answering, silent := SortChecks(candidates, passed)
 	// A network whose tasks are all on one machine passes without any connection, so it is not shown as answering.
@@ -64,9 +64,6 @@ func (s *session) noteAnswers(ctx context.Context, d plan.Docker, g *plan.Group)
 	}
 	for _, line := range DescribeChecks(d, silent) {
 		s.say("  silent:   %s", line)
-	}
-	if slices.ContainsFunc(verdicts, func(v verdict) bool { return v.untried }) {
-		s.say("  note:     some nodes run an older version of Skep, which cannot test ports and connections")
 	}
 	return answering, nil
 }

@@ -42,8 +42,7 @@ func (s *swarms) survey(ctx context.Context, asked url.Values) ([]answer, error)
 			if s.remote() {
 				query.Set("remote", "1")
 			}
-			err := apiclient.Get(ctx, s.skep, api.MigrateSurveyPath+"?"+query.Encode(), &a.MigrateSurvey)
-			a.err = apiclient.IfNoRoute(err, "it runs an older version of Skep: update it")
+			a.err = apiclient.Get(ctx, s.skep, api.MigrateSurveyPath+"?"+query.Encode(), &a.MigrateSurvey)
 			return nil
 		})
 	}

@@ -91,8 +91,6 @@ func (p probers) probe(ctx context.Context, requests map[string]api.MigrateProbe
 		all.Go(func() error {
 			var result api.MigrateProbed
 			switch err := apiclient.Post(ctx, p.manager, apiclient.Query(api.MigrateProbePath, "node", node), request, &result); {
-			case errors.Is(err, apiclient.ErrNoRoute):
-				return nil
 			case err != nil:
 				return fmt.Errorf("query node %s: %w", node, err)
 			case len(result.Outcomes) != len(request.Dials):
@@ -124,6 +122,9 @@ func (p probers) peers(ctx context.Context, side ProofSide, g *plan.Group) (map[
 		}
 	}
 	results, err := p.probe(ctx, requests)
+	if err != nil {
+		return nil, err
+	}
 	peers := map[string][]netip.AddrPort{}
 	for _, m := range side.Machines {
 		for service, list := range results[m.Prober].Peers {
@@ -136,8 +137,6 @@ func (p probers) peers(ctx context.Context, side ProofSide, g *plan.Group) (map[
 // verdict is the result of one check, or of several together.
 type verdict struct {
 	failures []string
-	// untried is set if a node could not make one of its dials.
-	untried bool
 	// blocked is set if a connection has failed without being refused. A program that still starts
 	// refuses connections, whereas a firewall drops them.
 	blocked bool
@@ -165,17 +164,18 @@ func (p probers) try(ctx context.Context, eng engine, side ProofSide, checks []C
 		}
 	}
 	results, err := p.probe(ctx, requests)
+	if err != nil {
+		return nil, err
+	}
 	for _, a := range all {
 		v := &verdicts[a.check]
 		c := checks[a.check]
-		if result, ok := results[a.Prober]; !ok {
-			v.untried = true
-		} else if outcome := result.Outcomes[a.place]; !c.Passes(outcome) {
+		if outcome := results[a.Prober].Outcomes[a.place]; !c.Passes(outcome) {
 			v.failures = append(v.failures, apiclient.Printable(fmt.Sprintf("%s, %s: %s", c, a.Where, outcome.Error)))
 			v.blocked = v.blocked || !outcome.Refused
 		}
 	}
-	return verdicts, err
+	return verdicts, nil
 }
 
 // failures returns one verdict for all checks.

@@ -247,7 +247,7 @@ func readState(ctx context.Context, manager client.APIClient) (s swarmState, err
 		return s, err
 	}
 	if err = apiclient.Get(ctx, manager, api.HTTPStatusPath, &s.proxy); errors.Is(err, apiclient.ErrNoRoute) {
-		return s, errors.New("the server runs Docker, or a release of Skep before 1.0.0: choose another context with --name")
+		return s, errors.New("the server runs Docker: choose another context with --name")
 	}
 	return s, err
 }

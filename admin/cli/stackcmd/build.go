@@ -92,7 +92,7 @@ func (c buildClient) ImageBuild(ctx context.Context, mainContext io.Reader, o cl
 	o.Version = buildspec.InputsVersion
 	result, err := c.APIClient.ImageBuild(ctx, body, o)
 	if err != nil && strings.Contains(err.Error(), "invalid version") {
-		err = errors.New("the server does not support --secret and --build-context: it is not a Skep node, or runs an older version")
+		err = errors.New("the server does not support --secret and --build-context: it is not a Skep node")
 	}
 	return result, err
 }

@@ -84,7 +84,7 @@ func releaseNumber(args []string) (uint64, error) {
 // orNoReleases replaces the error for an unknown route with one that tells the user what to do.
 func orNoReleases(err error) error {
 	if errors.Is(err, apiclient.ErrNoRoute) {
-		return errors.New("the server keeps no releases: it is not a Skep node, or runs an older version. To roll back a single service, run 'skep service rollback'")
+		return errors.New("the server keeps no releases: it is not a Skep node. To roll back a single service, run 'skep service rollback'")
 	}
 	return err
 }

@@ -119,7 +119,7 @@ func withValues(variables []string) (all []string) {
 func runOnce(ctx context.Context, docker command.Cli, path string, req api.RunRequest, interactive bool) (int, error) {
 	conn, in, err := apiclient.Upgrade(ctx, docker.Client(), path, req)
 	if errors.Is(err, apiclient.ErrNoRoute) {
-		return 0, errors.New("the server does not support 'skep stack run': it is not a Skep node, or runs an older version. Use 'skep exec' to run the command in a task of the service")
+		return 0, errors.New("the server does not support 'skep stack run': it is not a Skep node. Use 'skep exec' to run the command in a task of the service")
 	}
 	if err != nil {
 		return 0, err

@@ -77,8 +77,7 @@ func (c commands) runPromote(ctx context.Context, name string, o promoteOptions)
 	}
 	var proposal api.Promotions
 	err := c.get(ctx, apiclient.Query(path(name, "promotions"), "node", o.node, "data", o.data, "empty", empty, "group", "1"), &proposal)
-	// A proposal to start empty is listed in Fills. A manager makes none for a new volume, and a manager of an
-	// earlier version makes none at all.
+	// A proposal to start empty is listed in Fills. A manager makes none for a new volume.
 	unproposed := o.empty && len(proposal.Fills) == 0 && (err == nil || c.isNew(ctx, name))
 	switch {
 	case unproposed && o.node != "":

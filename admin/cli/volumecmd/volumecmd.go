@@ -52,7 +52,7 @@ func (c commands) post(ctx context.Context, name, verb string, req any) (v api.V
 }
 
 func explain(err error) error {
-	return apiclient.IfNoRoute(err, "the server does not support swarm volumes: it is not a Skep node, or runs an older version")
+	return apiclient.IfNoRoute(err, "the server does not support swarm volumes: it is not a Skep node")
 }
 
 func (c commands) say(format string, args ...any) {

@@ -52,7 +52,6 @@ export default function containers() {
   /** @type {{value?: Reply, error?: string}} */
   const { value, error } = fetched('/skep/containers', Math.floor(Date.now() / interval));
   const top = heading('Containers', h('small', 'that are not part of a service'), search('Name, node or image'));
-  if (error === 'page not found') return [top, empty("This node runs an older version of Skep, which cannot list containers across nodes. Run 'skep ps' on each node.")];
   if (!value) return [top, failure(error) || empty('Loading…')];
   const shown = value.Containers.filter((c) => contains(`${c.Name} ${c.Node} ${c.Image}`, param('q')));
   const unlisted = (value.Unlisted ?? []).map((n) => ({ ...n, Reason: withoutAttempts(n.Reason) }));

@@ -129,7 +129,6 @@ customElements.define('skep-history', class extends View {
 
   view() {
     const { data, error } = this;
-    if (error === 'page not found') return [title(null), empty('This node runs an older version of Skep, which keeps no history. Upgrade it, or connect to a newer manager.')];
     if (!data) return [title(null), toolbar(null), failure(error) || empty('Loading…')];
     // Links contain the period, so they are described again for another address.
     if (this.described?.address !== location.hash) {

@@ -44,7 +44,6 @@ function openTo(p) {
 export function openPorts() {
   /** @type {{value?: {Open?: Port[], Closed?: Port[], Caveats?: string[]}, error?: string}} */
   const { value, error } = fetched('/skep/ports', [Math.floor(Date.now() / interval), swarm.services.size].join());
-  if (error === 'page not found') return []; // the node runs an earlier version
   if (!value) return [section('Open ports', failure(error) || empty('Loading…'))];
   /** @type {Columns} */
   const what = { Port: name, For: (p) => p.Owner };

@@ -31,7 +31,7 @@ export const stackPath = (stack, verb) => `/skep/stacks/${encodeURIComponent(sta
 let isChanging = false;
 
 /**
- * historyOf returns the history of a stack, once it has arrived. An older node has none.
+ * historyOf returns the history of a stack, once it has arrived.
  * @param {string} stack
  * @param {string} version changes when the history may have
  * @returns {History | undefined}

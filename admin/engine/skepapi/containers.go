@@ -129,12 +129,9 @@ func byNameAndNode(x, y api.PlainContainer) int {
 }
 
 func whyUnlisted(err error) string {
-	refusal, _ := errors.AsType[remote.ReplyError](err)
 	switch {
 	case errors.Is(err, errNodeDown):
 		return err.Error()
-	case refusal.Status == http.StatusNotFound:
-		return "the node runs an older version of Skep, so run 'skep ps' there"
 	case errors.Is(err, context.DeadlineExceeded):
 		return fmt.Sprintf("the node did not respond within %s", containersTimeout)
 	}

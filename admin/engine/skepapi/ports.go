@@ -93,7 +93,7 @@ func (a *MonitorAPI) portCaveats(open []api.Port, unlisted []string) (caveats []
 		unlisted = append(unlisted[:maxUnlisted], fmt.Sprintf("and %d more", len(unlisted)-maxUnlisted))
 	}
 	if len(unlisted) > 0 {
-		caveats = append(caveats, "nodes that are unreachable or run an older version are not listed: "+strings.Join(unlisted, ", "))
+		caveats = append(caveats, "nodes that are unreachable are not listed: "+strings.Join(unlisted, ", "))
 	}
 	if slices.ContainsFunc(open, func(p api.Port) bool { return p.Reach == api.ReachUnknown }) {
 		caveats = append(caveats, "a firewall has rules that Skep cannot evaluate: test those ports from outside")

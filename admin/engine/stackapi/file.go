@@ -22,8 +22,8 @@ import (
 )
 
 // The swarm stores the Compose file that each stack was last deployed from, so that users can view it and deploy it
-// again. The file is normally part of the stack's last release. If the stack was deployed without a stored release, by
-// an older client or below the format level for releases, the file is sent afterwards and stored in an [object.Stack].
+// again. The file is normally part of the stack's last release. If the stack was deployed without a stored release,
+// the file is sent afterwards and stored in an [object.Stack].
 // Nothing that runs depends on the file, so if it cannot be stored, the reply gives the reason in a field, and the
 // request does not fail.
 

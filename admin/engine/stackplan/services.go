@@ -98,7 +98,7 @@ func (p *planner) addService(ctx context.Context, step *object.ReleaseStep, show
 		spec.TaskTemplate.ForceUpdate = old.Spec.TaskTemplate.ForceUpdate
 		p.free(old.Endpoint.Ports, spec.EndpointSpec)
 	}
-	shown.Body = spec // the dashboard of an earlier version sends it
+	shown.Body = spec
 	p.Steps = append(p.Steps, shown)
 	if swarmapi.ChangesWork(p.state, old, spec) {
 		step.Restricted = hostaccess.Restricts(ctx, spec)

@@ -36,8 +36,7 @@ func newBackupList(s *store.Snapshot, name string, backups []object.Backup) back
 	return repo
 }
 
-// own reports whether b was made by the volume that has the name now. A node of an earlier version lists no series,
-// and then only the last backup is known to be the volume's.
+// own reports whether b was made by the volume that has the name now.
 func (repo backupList) own(b object.Backup) bool {
 	v := repo.volume
 	if v == nil {

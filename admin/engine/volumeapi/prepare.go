@@ -4,8 +4,6 @@ import (
 	"context"
 	"slices"
 
-	"github.com/containerd/errdefs"
-
 	"skep/store"
 	"skep/store/volumes"
 )
@@ -47,8 +45,7 @@ func (a *API) buildKept(ctx context.Context, s *store.Snapshot, plan *volumes.Re
 		if !isKept(p.DataDir) {
 			continue
 		}
-		// A node of an earlier version builds the data only when it becomes the home.
-		if _, err := a.Prepare(ctx, p.Node, p.Key, "", ""); err != nil && !errdefs.IsNotImplemented(err) {
+		if _, err := a.Prepare(ctx, p.Node, p.Key, "", ""); err != nil {
 			return conflict("volume %s is unchanged, because %s cannot prepare that data: %v", p.Volume.Name, volumes.NodeName(s, p.Node), err)
 		}
 	}

@@ -88,7 +88,7 @@ func measuredFor(s *store.Snapshot, v *object.Volume) Measured {
 // planner is [volumes.Recover].
 type planner func(*store.Snapshot, *object.Volume, []volumes.DataDir, map[string]volumes.Fallback, volumes.Choice) (*volumes.Recovery, error)
 
-// planFor returns the planner for a client. A client of an earlier version does not set group. It cannot
+// planFor returns the planner for a client. A client that does not set group cannot
 // show restores or empty volumes for its user to confirm, so its plan only promotes data that nodes have.
 func planFor(group bool) planner {
 	if group {
@@ -205,7 +205,7 @@ func choiceOf(name string, req api.Promotions) volumes.Choice {
 	}
 	for _, seen := range req.Copies {
 		named := !req.Group || req.Replace && seen.Volume == name
-		if named && seen.Data != nil { // an earlier version of the command line names only the node
+		if named && seen.Data != nil { // a client may name only the node
 			want.Data[seen.Volume] = seen.Data.ID
 		}
 	}

@@ -194,8 +194,6 @@ func explain(err error) (api.GapReason, string) {
 		return api.GapDown, errDown.Error()
 	case errors.Is(err, ErrDisabled), refusal.Status == http.StatusNotImplemented:
 		return api.GapDisabled, ErrDisabled.Error()
-	case refusal.Status == http.StatusNotFound:
-		return api.GapOlder, "the node runs an older version of Skep, which keeps no history"
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, remote.ErrNoAnswer):
 		return api.GapNoResponse, fmt.Sprintf("the node did not respond within %s", timeout)
 	case refusal.Status != 0:

@@ -207,7 +207,7 @@ func (j *job) checkTarget(ctx context.Context, repo volumerpc.Repository, known 
 	return func(v *object.Volume, now time.Time) { rules.NoteHistory(v, known, list, now) }, nil
 }
 
-// isDamage reports whether an error says that the repository is damaged. Older nodes say so only in the error's text.
+// isDamage reports whether an error says that the repository is damaged. A failed listing says so only in its text.
 func isDamage(err error) bool {
 	return errdefs.IsDataLoss(err) || strings.Contains(errorText(err), "the repository is damaged")
 }

@@ -199,18 +199,6 @@ func TestDamage_ThatIsNotMendedStays(t *testing.T) {
 	}
 }
 
-func TestShrunk_IsFoundAlsoForAnEarlierNode(t *testing.T) {
-	r, v := backedUp(t, func(*object.Volume) {})
-	for i, c := range []struct {
-		size    int64
-		emptied bool
-	}{{size: 20, emptied: true}, {size: 21, emptied: true}, {size: 9e5}} {
-		if (&replying{made: &object.Backup{Size: c.size}}).perform(t, r, v, backup); v.Backup.Emptied != c.emptied {
-			t.Errorf("backup %d: got %+v", i, v.Backup)
-		}
-	}
-}
-
 func TestBackup_ItsErrorHasTheNameOfTheNode(t *testing.T) {
 	r, v := backedUp(t, func(*object.Volume) {})
 	home, _ := r.snap.Nodes.Get("a")

@@ -79,8 +79,8 @@ func (j *job) prepareBackup(ctx context.Context, v *object.Volume) *backupAttemp
 	return a
 }
 
-// requestBackups asks the home node to back up the volumes. An older node backs up only the first volume of a request,
-// and then gets a separate request for each other volume that is due.
+// requestBackups asks the home node to back up the volumes. If the request fails before the node has tried a volume
+// that is due, that volume gets a request of its own.
 func (j *job) requestBackups(ctx context.Context, attempts []*backupAttempt) {
 	due := slices.DeleteFunc(slices.Clone(attempts), func(a *backupAttempt) bool { return a.req.Optional })
 	optional := slices.DeleteFunc(slices.Clone(attempts), func(a *backupAttempt) bool { return !a.req.Optional })
@@ -97,7 +97,7 @@ func (j *job) requestBackups(ctx context.Context, attempts []*backupAttempt) {
 				req.MaxPause, _ = rules.NewUsage(j.snap).Limits(first.v)
 			}
 		} else if due[0].made == nil {
-			req.Keep = backupspec.Keep{} // The first request may have failed on a current node, and then this backup is not part of a set.
+			req.Keep = backupspec.Keep{} // The first request has failed, so this backup is not part of a set.
 		}
 		req.Report = func(id string, made *object.Backup, err error) {
 			for _, a := range attempts {
