@@ -2,9 +2,8 @@ package compose
 
 import (
 	"errors"
-	"strings"
-
 	"path/filepath"
+	"strings"
 
 	"github.com/compose-spec/compose-go/v2/template"
 	stacktemplate "github.com/docker/cli/cli/compose/template"

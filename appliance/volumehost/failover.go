@@ -4,11 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"sync"
 	"sync/atomic"
 	"time"
-
-	"os"
 
 	"skep/appliance/status"
 	"skep/appliance/wire/volumerpc"

@@ -29,9 +29,10 @@ func built(tb testing.TB, what, version string, args ...string) string {
 	return builtOnce(tb, what+"-"+version+strings.Join(args, ""), func(dir string) { runBuilder(tb, what, version, dir, args...) })
 }
 
-// releasedImage returns a release's image, as that release's builder makes it.
-func releasedImage(tb testing.TB, release string) string {
+// releasedImage returns the previous release's image, as that release's builder makes it.
+func releasedImage(tb testing.TB) string {
 	tb.Helper()
+	const release = nodetest.PreviousRelease
 	dir := builtOnce(tb, release, func(dir string) {
 		source := tb.TempDir()
 		tool(tb, "../..", "git", "archive", "-o", source+"/source.tar", release)

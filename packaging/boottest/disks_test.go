@@ -116,7 +116,7 @@ func TestImage_ComesFromARelease(t *testing.T) {
 	needsVM(t)
 	t.Parallel()
 	dir, api := t.TempDir(), port(t)
-	o, disk := newOperator(t, api), unpack(t, releasedImage(t, nodetest.PreviousRelease))
+	o, disk := newOperator(t, api), unpack(t, releasedImage(t))
 	o.lines += tool(t, o.dir, o.binary, "os", "key", "key") + "disks: [{path: /dev/vdb, mount: /var/lib/skep/volumes}]\n"
 	o.writeNodeFile(disk + "@@1M")
 	tool(t, dir, "truncate", "-s", "1G", disk, "volumes")

@@ -13,7 +13,7 @@ func TestImage_RefusesABootThatWouldFail(t *testing.T) {
 	t.Parallel()
 	const disks = "disks: [{path: /dev/vdb, mount: /var/lib/skep/volumes}]\n"
 	dir, api := t.TempDir(), port(t)
-	o, disk := newOperator(t, api), unpack(t, releasedImage(t, nodetest.PreviousRelease))
+	o, disk := newOperator(t, api), unpack(t, releasedImage(t))
 	o.lines += tool(t, o.dir, o.binary, "os", "key", "key") + disks
 	o.writeNodeFile(disk + "@@1M")
 	update := o.nextUpdate()

@@ -105,7 +105,7 @@ network:
   interfaces:
     - {match: {name: eth0}, addresses: [%s/24], gateway: [%s], dns: [%[3]s]}
 `, name, address, r.laptop.Addr))
-	tool(t, dir, r.program, "image", "write", releasedImage(t, nodetest.PreviousRelease), "disk.img", "--size", "4G", "--config", file)
+	tool(t, dir, r.program, "image", "write", releasedImage(t), "disk.img", "--size", "4G", "--config", file)
 	tool(t, "", r.operator.binary, "--config", r.operator.dir, "credentials", "image", "--host", address)
 	tool(t, "", "cp", "-r", r.operator.dir, filepath.Join(dir, "docker"))
 	mac := "52:54:00:00:00:" + strings.TrimPrefix(address, "10.77.0.")

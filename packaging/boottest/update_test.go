@@ -11,8 +11,6 @@ import (
 	"strings"
 	"testing"
 	"time"
-
-	"skep/appliance/e2e/nodetest"
 )
 
 // update makes a signed update of a kernel and an initramfs.
@@ -131,7 +129,7 @@ func (o operator) interrupt(m *bootedMachine, update string, c cut) {
 func TestImage_ComesFromAReleaseOnTheSmallestMachine(t *testing.T) {
 	needsVM(t)
 	t.Parallel()
-	smallUpdate(t, firmwares[2], built(t, "initramfs", "next"), unpack(t, releasedImage(t, nodetest.PreviousRelease)))
+	smallUpdate(t, firmwares[2], built(t, "initramfs", "next"), unpack(t, releasedImage(t)))
 }
 
 // smallUpdate starts a disk on a machine with 384 MB, and updates it to the system in the directory files.

@@ -8,9 +8,8 @@ import (
 	"time"
 
 	"github.com/containerd/errdefs"
-	"github.com/moby/moby/api/types/swarm"
-
 	"github.com/moby/moby/api/types/network"
+	"github.com/moby/moby/api/types/swarm"
 
 	"skep/admin/engine/httpapi"
 	"skep/admin/engine/pipeline"
