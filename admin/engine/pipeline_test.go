@@ -180,13 +180,13 @@ func TestPipeline_TheStepsOfAReleaseAreAuditedAsItsAuthors(t *testing.T) {
 	var got []string
 	err := admin.ReadAudit(w.records, openSealer{}, func(r admin.Record) error {
 		if r.Transport == "release" {
-			got = append(got, fmt.Sprint(r.Role, " ", r.Pattern, " ", r.Object, " ", r.Status))
+			got = append(got, fmt.Sprint(r.Role, " ", r.Pattern, " ", r.Object, " ", r.Status, " ", len(r.Body)))
 		}
 		return nil
 	})
 	want := []string{
-		"admin POST /services/create " + web + " 201", "admin POST /services/create " + old + " 201",
-		"admin POST /services/{id}/update " + web + " 200", "admin DELETE /services/{id} " + old + " 200",
+		"admin POST /services/create " + web + " 201 64", "admin POST /services/create " + old + " 201 64",
+		"admin POST /services/{id}/update " + web + " 200 64", "admin DELETE /services/{id} " + old + " 200 0",
 	}
 	if err != nil || !slices.Equal(slices.Sorted(slices.Values(got)), slices.Sorted(slices.Values(want))) {
 		t.Errorf("got %q, %v; want %q", got, err, want)

@@ -2,6 +2,8 @@ package stackapi
 
 import (
 	"context"
+	"crypto/sha256"
+	"encoding/json"
 	"fmt"
 	"net/http"
 
@@ -45,6 +47,13 @@ func (a *API) send(ctx context.Context, r *object.Release, step *object.ReleaseS
 		record.Query, c.Version = "version="+live.Version.String(), live.Version
 		// No Compose file has this counter of forced updates. Resetting it would restart the tasks.
 		c.Spec.TaskTemplate.ForceUpdate = live.Spec.TaskTemplate.ForceUpdate
+	}
+	if step.Action != object.StepRemove {
+		body, err := json.Marshal(c.Spec)
+		if err != nil {
+			return fmt.Errorf("encode the spec: %w", err)
+		}
+		record.Body = fmt.Sprintf("%x", sha256.Sum256(body))
 	}
 	var err error
 	if admin.Caller(ctx).Role < admin.Operator {
