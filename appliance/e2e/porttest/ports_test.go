@@ -35,7 +35,8 @@ func TestUfw_OpensExactlyTheListedPorts(t *testing.T) {
 	r.reachOut("bridge", "own")
 	r.awaitOpen(5432, 8080, 8082)
 
-	r.typeNext(7, "ufw ", "")
+	r.typeNext(6, "ufw ", "")
+	r.manager.Shell(t, "ufw route delete allow out on sk"+r.manager.Scope())
 	r.awaitOpen(22, 80, 443, 8080)
 	r.manager.AwaitWell(t)
 	r.echo("web", 80)
