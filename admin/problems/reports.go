@@ -33,6 +33,8 @@ type Report struct {
 	// Outdated is set if the node has not confirmed the report in time. Silent is set if it
 	// should have, because it is ready.
 	Outdated, Silent bool
+	// Unable is not used. A leader of 1.2.0 always sends it, and decoding is strict.
+	Unable bool `cbor:",omitempty" json:"-"`
 }
 
 // Shorten returns problems within the limits of a report.

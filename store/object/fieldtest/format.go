@@ -31,7 +31,7 @@ func format(b *bytes.Buffer, t reflect.Type, path string) {
 	switch {
 	case t.Kind() == reflect.Struct && !reflect.PointerTo(t).Implements(reflect.TypeFor[encoding.BinaryMarshaler]()):
 		for f := range t.Fields() {
-			if name, ok := encodedName(f); ok {
+			if name, ok := EncodedName(f); ok {
 				if level, ok := f.Tag.Lookup("format"); ok {
 					name += "(level " + level + ")"
 				}
@@ -56,9 +56,9 @@ func kindOf(t reflect.Type) string {
 	return t.Kind().String()
 }
 
-// encodedName returns a field's name in CBOR, which is the JSON name if it has
+// EncodedName returns a field's name in CBOR, which is the JSON name if it has
 // none. It is empty for an embedded struct, whose fields belong to the parent.
-func encodedName(f reflect.StructField) (name string, ok bool) {
+func EncodedName(f reflect.StructField) (name string, ok bool) {
 	tag, own := f.Tag.Lookup("cbor")
 	if !own {
 		return jsonName(f)
@@ -77,7 +77,12 @@ func encodedName(f reflect.StructField) (name string, ok bool) {
 // versions decode it strictly and stop at an unknown field.
 func Unchanged(tb testing.TB, file string, update bool, values ...any) {
 	tb.Helper()
-	now := Format(values...)
+	UnchangedText(tb, file, update, Format(values...))
+}
+
+// UnchangedText is [Unchanged] for a format that is already described, with a line for each field.
+func UnchangedText(tb testing.TB, file string, update bool, now []byte) {
+	tb.Helper()
 	if update {
 		if err := os.WriteFile(file, now, 0o600); err != nil {
 			tb.Fatal(err)
