@@ -20,7 +20,7 @@ const destroyTable = "packaging/treetest/testdata/destroys.txt"
 // destructive matches the calls that remove or overwrite files, parts of disks, keys and
 // stored objects, and the flag that empties a file.
 var destructive = regexp.MustCompile(`^((os|unix|syscall|.*[rR]oot)\.(Remove|RemoveAll|Rename|Renameat2?|Unlink|Unlinkat|Rmdir|Truncate|Ftruncate|WriteFile|Create|O_TRUNC)` +
-	`|durable\.(ReplaceFile|ReplaceVolatile|SetAside)|(.*\.)?tx\.Delete|(f|.*[fF]ile)\.Truncate|.*\.(WriteAt|DeleteRange|[vV]olumes\.(Remove|Prune)|wipe|leaveWithoutKey)|identity\.Abandon|record\.Discard|blockdev\.(Erase|Format)Ext4)$`)
+	`|durable\.(ReplaceFile|ReplaceVolatile|SetAside)|(.*\.)?tx\.Delete|(f|.*[fF]ile)\.Truncate|.*\.(WriteAt|DeleteRange|[vV]olumes\.(Remove|Prune)|wipe|LeaveWithoutKey)|identity\.Abandon|record\.Discard|blockdev\.(Erase|Format)Ext4)$`)
 
 // TestDestroy_EveryPlaceIsAccountedFor fails for a function that destroys something and is
 // not in the table, until somebody has thought about it.
