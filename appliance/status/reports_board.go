@@ -11,6 +11,7 @@ import (
 	"skep/admin/problems"
 	"skep/store"
 	"skep/store/homes"
+	"skep/store/migration"
 	"skep/store/object"
 )
 
@@ -40,9 +41,10 @@ type Receipt struct {
 	Volumes []string
 	// Revoked is the swarm's list of revoked users.
 	Revoked map[string]int64 `cbor:",omitempty"`
-	// Users changes with what the node is told about the users. Only a node that can decode it gets it.
+	// Users changes with what the node is told about the users.
 	Users string `cbor:",omitempty"`
-	// Acknowledged are the acknowledgements of the node's problems. Only a node that can decode them gets them.
+	// Acknowledged are the acknowledgements of the node's problems, in the form of the base level: a worker of 1.2.0
+	// may stay at any level.
 	Acknowledged []object.Acknowledgement `cbor:"Accepted,omitempty"`
 }
 
@@ -87,7 +89,7 @@ func (b *Board) Put(s *store.Snapshot, node string, r *Report, now time.Time) *R
 	}
 	if n, ok := s.Nodes.Get(node); ok {
 		receipt.Volumes = homes.Marked(n)
-		receipt.Acknowledged = acknowledgementsOf(s, n)
+		receipt.Acknowledged = migration.LowerWordings(acknowledgementsOf(s, n))
 	}
 	return receipt
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"skep/admin/problems"
+	"skep/store/migration"
 	"skep/store/object"
 	"skep/store/pace"
 )
@@ -112,6 +113,7 @@ func (r *Reporter) look(ctx context.Context) {
 	}
 	r.sent, r.session, r.due = found, s.Count, time.Now().Add(receipt.Next)
 	r.volumes = slices.DeleteFunc(receipt.Volumes, func(name string) bool { return slices.Contains(gone, name) })
+	migration.RaiseWordings(receipt.Acknowledged)
 	r.setAcknowledged(receipt.Acknowledged)
 }
 

@@ -117,3 +117,18 @@ func TestReporter_SendsChangesAndNotesSolitude(t *testing.T) {
 		running.Wait()
 	})
 }
+
+func TestBoard_SendsAcknowledgementsInTheFormOfTheBaseLevel(t *testing.T) {
+	s := storetest.New(t)
+	s.Write(t, func(tx *store.Tx) {
+		n := &object.Node{}
+		n.ID, n.Description.Hostname = "id", "w"
+		tx.Create(n)
+		stored := []object.Acknowledgement{{Key: "k", Node: "w", Code: "c", Wording: 2}}
+		tx.Create(&object.Cluster{ID: "swarm", Format: object.CurrentFormat, Acknowledged: stored})
+	})
+	got := new(status.Board).Put(s.Snapshot(), "id", &status.Report{}, time.Now()).Acknowledged
+	if diff := cmp.Diff([]object.Acknowledgement{{Key: "k", Node: "w", Code: "c", What: "wording 2"}}, got); diff != "" {
+		t.Error(diff)
+	}
+}

@@ -78,8 +78,7 @@ func functionAround(p *loader.Package, name *ast.Ident) string {
 	return ""
 }
 
-// addFields adds a line for each encoded field below a path. It stops at the structs of stored objects, which have their
-// own test, and at those of other modules.
+// addFields adds a line for each encoded field below a path. It stops at the structs of other modules.
 func addFields(fields map[string]bool, t types.Type, path string) {
 	switch inner := t.Underlying().(type) {
 	case *types.Pointer:
@@ -89,11 +88,9 @@ func addFields(fields map[string]bool, t types.Type, path string) {
 	case *types.Map:
 		addFields(fields, inner.Elem(), path+"{}")
 	case *types.Struct:
-		if named, ok := types.Unalias(t).(*types.Named); ok {
-			if from := named.Obj().Pkg().Path(); from == "skep/store/object" || !strings.HasPrefix(from, "skep/") {
-				fields[path+" struct"] = true
-				return
-			}
+		if named, ok := types.Unalias(t).(*types.Named); ok && !within(named.Obj().Pkg().Path(), module) {
+			fields[path+" struct"] = true
+			return
 		}
 		for i := range inner.NumFields() {
 			f := inner.Field(i)

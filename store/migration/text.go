@@ -24,9 +24,7 @@ func Raise(o object.Object) {
 			o.Status, o.Served = report.TaskStatus, report.Served
 		}
 	case *object.Cluster:
-		for i := range o.Acknowledged {
-			raiseWording(&o.Acknowledged[i])
-		}
+		RaiseWordings(o.Acknowledged)
 	case *object.Stack:
 		raiseSupplied(o.Variables)
 	case *object.Release:
@@ -50,7 +48,7 @@ func Lower(o object.Object, level object.Format) object.Object {
 		return &lowered
 	case *object.Cluster:
 		lowered := *o
-		lowered.Acknowledged = lowerWordings(o.Acknowledged)
+		lowered.Acknowledged = LowerWordings(o.Acknowledged)
 		return &lowered
 	case *object.Stack:
 		lowered := *o

@@ -24,7 +24,15 @@ func raiseWording(a *object.Acknowledgement) {
 	}
 }
 
-func lowerWordings(all []object.Acknowledgement) []object.Acknowledgement {
+// RaiseWordings is [Raise] for a list of acknowledgements. It changes them in place.
+func RaiseWordings(all []object.Acknowledgement) {
+	for i := range all {
+		raiseWording(&all[i])
+	}
+}
+
+// LowerWordings returns acknowledgements as level 6 holds them.
+func LowerWordings(all []object.Acknowledgement) []object.Acknowledgement {
 	all = slices.Clone(all)
 	for i := range all {
 		if a := &all[i]; a.Wording != 0 {
