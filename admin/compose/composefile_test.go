@@ -65,6 +65,7 @@ func TestLoad_TranslatesOrNames(t *testing.T) {
 		{web + "network_mode: service:db", "refused: c.yml:6: services.web.network_mode"},
 		{old + "deploy: {restart_policy: {condition: always}}", "condition: any"},
 		{old + "volumes: ['/a:/x', '/b:/x']", "volumes: - type: bind source: /b target: /x [c.yml:5"},
+		{"services: {}\n# caf\xe9", "refused: c.yml:2: the line is not UTF-8"},
 		{"name:\u00a0x\nservices: {}", "refused: c.yml:2: mapping values are not allowed"},
 		{old + "pid: other", "image: web [c.yml:5: services.web.pid: it has no effect"},
 		{web + "pid: other", "refused: c.yml:6: services.web.pid"},

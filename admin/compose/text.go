@@ -21,6 +21,9 @@ func decode(name string, text []byte) (root *yaml.Node, next int, err error) {
 	if root, next, err = firstDocument(text); err == nil && root.Kind == yaml.MappingNode {
 		return root, next, nil
 	}
+	if line := plaintext.InvalidLine(text); line > 0 {
+		return nil, 0, fmt.Errorf("%s: the line is not UTF-8; save the file as UTF-8", place{file: name, line: line})
+	}
 	if root, next, err = firstDocument(config.Undecorated(text)); err != nil {
 		return nil, 0, explain(name, err)
 	}

@@ -96,6 +96,10 @@ func (d *decoder) add(n *yaml.Node, key, format string, args ...any) {
 // document returns the root of the only document in b. It returns nil if b is empty, or has
 // problems that keep it from being decoded.
 func (d *decoder) document(b []byte) *yaml.Node {
+	if line := plaintext.InvalidLine(b); line > 0 {
+		d.problems = append(d.problems, Problem{line, 1, "", "the line is not UTF-8; save the file as UTF-8"})
+		return nil
+	}
 	dec := yaml.NewDecoder(bytes.NewReader(yamlText(b)))
 	var doc, second yaml.Node
 	switch err := dec.Decode(&doc); {

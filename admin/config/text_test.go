@@ -72,7 +72,7 @@ func TestLoad_ReadsWhateverFormAFileWasSavedIn(t *testing.T) {
 
 func TestParse_RefusesWhatIsNoYAMLText(t *testing.T) {
 	for _, tt := range []struct{ name, in, want string }{
-		{"Latin-1", "hostname: a\n\n# f\xfcr das B\xfcro\n", "f:1:1: not YAML: invalid leading UTF-8 octet"},
+		{"Latin-1", "hostname: a\n\n# f\xfcr das B\xfcro\n", "f:3:1: the line is not UTF-8; save the file as UTF-8"},
 		{"binary", "hostname: a\x01\n", "f:1:1: not YAML: control characters are not allowed"},
 		{"tab", "hostname: a\n\n\nswarm:\n\tlisten: 0.0.0.0:2377\n", "f:5:1: not YAML: found character that cannot start any token"},
 	} {

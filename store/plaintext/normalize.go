@@ -2,6 +2,8 @@ package plaintext
 
 import (
 	"bytes"
+	"slices"
+	"unicode/utf8"
 
 	"golang.org/x/text/encoding/unicode"
 	"golang.org/x/text/transform"
@@ -17,4 +19,10 @@ func Decode(b []byte) []byte {
 func Normalize(b []byte) []byte {
 	b = bytes.ReplaceAll(Decode(b), []byte("\r\n"), []byte("\n"))
 	return bytes.ReplaceAll(b, []byte("\r"), []byte("\n"))
+}
+
+// InvalidLine returns the number of the first line that is not UTF-8, or 0. The YAML parser refuses such a line without
+// naming it.
+func InvalidLine(b []byte) int {
+	return 1 + slices.IndexFunc(bytes.Split(b, []byte("\n")), func(line []byte) bool { return !utf8.Valid(line) })
 }
