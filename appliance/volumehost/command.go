@@ -14,9 +14,9 @@ import (
 
 // withPipefail runs its argument so that a pipeline fails if any part does. Otherwise a dump that
 // fails before "| gzip" succeeds. Debian's sh lacks that option, and its images have bash.
-const withPipefail = `if (set -o pipefail) 2>/dev/null; then exec sh -o pipefail -c "$1"; fi
-if command -v bash >/dev/null; then exec bash -o pipefail -c "$1"; fi
-exec sh -c "$1"`
+const withPipefail = `if (set -o pipefail) 2>/dev/null; then exec sh -e -o pipefail -c "$1"; fi
+if command -v bash >/dev/null; then exec bash -e -o pipefail -c "$1"; fi
+echo "this image has no shell that notices a failure within a pipeline: remove the pipeline, or install bash" >&2; exit 1`
 
 // command is a shell command from a volume's options, which dumps a database, loads a dump, or verifies restored
 // data. It runs in a container of the volume's service, as with docker exec.
@@ -28,11 +28,12 @@ type command struct {
 	stdout io.Writer
 }
 
+// line returns a command line that ends at the first failure. Otherwise a dump of two databases succeeds with one.
 func (c command) line() []string {
-	if strings.Contains(c.text, "|") {
+	if mayHavePipeline := strings.Contains(strings.ReplaceAll(c.text, "||", ""), "|"); mayHavePipeline {
 		return []string{"sh", "-c", withPipefail, "sh", c.text}
 	}
-	return []string{"sh", "-c", c.text}
+	return []string{"sh", "-e", "-c", c.text}
 }
 
 // exitError is the error of a command that has ended with a code other than 0.

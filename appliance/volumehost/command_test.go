@@ -1,0 +1,44 @@
+package volumehost
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+func TestCommand_FailsAtItsFirstFailure(t *testing.T) {
+	for text, want := range map[string]string{
+		"echo a\necho b":          "a\nb\n",
+		"echo a | cat":            "a\n",
+		"false || true\necho a":   "a\n",
+		"echo a\nfalse\necho b":   "a\nfailed",
+		"false; echo a":           "failed",
+		"false | cat\necho a":     "failed",
+		"echo a | false || false": "failed",
+	} {
+		line := command{text: text}.line()
+		got, err := exec.CommandContext(t.Context(), line[0], line[1:]...).Output()
+		if err != nil {
+			got = append(got, "failed"...)
+		}
+		if string(got) != want {
+			t.Errorf("%q: got %q, want %q", text, got, want)
+		}
+	}
+}
+
+func TestCommand_RefusesAPipelineThatItCannotCheck(t *testing.T) {
+	// This shell has no pipefail, and there is no bash beside it.
+	line := command{text: "echo a | cat"}.line()
+	bin := t.TempDir()
+	if err := os.Symlink("/bin/sh", filepath.Join(bin, "sh")); err != nil {
+		t.Fatal(err)
+	}
+	cmd := exec.CommandContext(t.Context(), line[0], line[1], strings.Replace(line[2], "set -o pipefail", "set -o unknown", 1), line[3], line[4])
+	cmd.Env = []string{"PATH=" + bin}
+	if got, err := cmd.CombinedOutput(); err == nil || !strings.Contains(string(got), "remove the pipeline") {
+		t.Errorf("got %q, %v", got, err)
+	}
+}
