@@ -114,7 +114,6 @@ const (
 	TaskMayHaveOldFiles Code = "task-may-have-old-files"
 	LibrariesLeftOut    Code = "libraries-left-out"
 	IgnoredFilesLeftOut Code = "ignored-files-left-out"
-	DatabaseRunning     Code = "database-running"
 )
 
 // The codes about a deploy from the command line.

@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"skep/admin/mounts"
-	"skep/store/warning"
 )
 
 // contentOf returns the archive with a volume's files. It leaves out only the project's own .git: a repository
@@ -77,10 +76,9 @@ func (v *volume) measureFirstFiles(in mounts.Input) (err error) {
 	if log, _ := look(v.Source + "-wal"); v.File && log.HasFiles() && !log.Empty {
 		return fmt.Errorf("%s-wal has changes that are not in %s yet: open and close the database with sqlite3 first, or mount the directory that contains both files", v.Source, v.Key)
 	}
-	if file := v.size.openDatabase; file != "" { // it is no refusal, because a crash leaves that file too
-		in.Project.Warnings = append(in.Project.Warnings, warning.New(warning.DatabaseRunning, v.Key,
-			"%s belongs to a database that seems to be running, so the copy of %s may be damaged: "+
-				"stop the database before the directory is copied", file, v.Key))
+	if file := v.size.openDatabase; file != "" {
+		return fmt.Errorf("%s belongs to a running database, so a copy of %s would be damaged: stop the database, and deploy again. "+
+			"If it has crashed, start it and stop it once. To start without its data, move the data out of the project", file, v.Key)
 	}
 	if travelsWhole := v.comparison == arrives && !v.partial; in.Swarm.Restricted && v.size.entries > 1 && !travelsWhole {
 		return fmt.Errorf("only an admin may copy %s to its volume: an admin must run the first deploy", v.Key)

@@ -336,6 +336,7 @@ func TestPlan_NamesTheLargestFilesBeyondALimit(t *testing.T) {
 
 func TestContent_HasAllThatTheMountsNeed(t *testing.T) {
 	w := world{dir: newFolder(t)}
+	put(t, filepath.Join(w.dir, "open.db-wal"), nil) // a running database is refused
 	p, _, err := w.plan(t, web(".:/app, ./new/deep:/n, ./certs:/c")+"x-skep: {./certs: {copies: 2}}")
 	if err != nil {
 		t.Fatal(err)
@@ -385,20 +386,23 @@ func TestRule5_AFreshCloneDoesNotStripIgnoredFiles(t *testing.T) {
 	}
 }
 
-func TestPlan_WarnsOfADatabaseThatSeemsToRun(t *testing.T) {
+func TestPlan_RefusesTheFilesOfARunningDatabase(t *testing.T) {
 	for _, tt := range []struct {
-		file, text string
-		warns      bool
+		file, text, beside string
+		refused            bool
 	}{
-		{file: "pgdata/postmaster.pid", text: "1", warns: true},
-		{file: "app.db-wal", text: "a", warns: true},
-		{file: "mongod.lock", text: "1", warns: true},
-		{file: "mongod.lock"},
-		{file: "yarn.lock", text: "a"},
+		{file: "pgdata/postmaster.pid", text: "1", beside: "pgdata/PG_VERSION", refused: true},
+		{file: "app.db-wal", text: "a", beside: "app.db", refused: true},
+		{file: "ibtmp1", text: "a", beside: "ibdata1", refused: true},
+		{file: "mongod.lock", text: "1", beside: "WiredTiger", refused: true},
+		{file: "mongod.lock", beside: "WiredTiger"},
+		{file: "archive-wal", text: "a", beside: "restore"},
+		{file: "yarn.lock", text: "a", beside: "yarn"},
 	} {
 		w := world{dir: newFolder(t)}
 		put(t, filepath.Join(w.dir, "data", tt.file), []byte(tt.text))
-		if got := w.outcome(t, web("./data:/d")); strings.Contains(got, "may be damaged") != tt.warns {
+		put(t, filepath.Join(w.dir, "data", tt.beside), []byte("1"))
+		if got := w.outcome(t, web("./data:/d")); strings.HasPrefix(got, "refused") != tt.refused {
 			t.Errorf("%+v: %s", tt, got)
 		}
 	}

@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"fmt"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 
@@ -19,7 +18,7 @@ type totals struct {
 	bytes          int64
 	files, entries int
 	largest        []sizedFile
-	// openDatabase is a file that a database removes or empties when it stops, or "".
+	// openDatabase is a file of a running database, or "".
 	openDatabase string
 }
 
@@ -37,21 +36,16 @@ func (a archive) measure() (t totals, _ error) {
 			return nil
 		}
 		t.add(totals{bytes: h.Size, files: 1, largest: []sizedFile{{file, h.Size}}})
-		if h.Size > 0 && marksOpenDatabase(filepath.Base(file)) {
-			t.openDatabase = file
-		}
 		f, err := os.Open(file)
 		if err != nil {
 			return err
 		}
+		if isOfOpenDatabase(f, h.Size) {
+			t.openDatabase = file
+		}
 		return f.Close()
 	})
 	return t, err
-}
-
-// marksOpenDatabase knows the files of SQLite, PostgreSQL, MongoDB and InnoDB.
-func marksOpenDatabase(name string) bool {
-	return strings.HasSuffix(name, "-wal") || slices.Contains([]string{"postmaster.pid", "mongod.lock", "ibtmp1"}, name)
 }
 
 func (t *totals) add(o totals) {
