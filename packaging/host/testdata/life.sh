@@ -44,7 +44,15 @@ say "removed: $(pgrep -c skep 2>/dev/null || ls -d /proc/[0-9]*/exe | xargs -n 1
 dpkg -i /test/2.deb
 say "installed again, it answers: $(until_ok page)"
 say "with all objects: $(same)"
+rows() { echo "$(skep volume inspect --format '{{.Mountpoint}}' kind-volume)/rows"; }
+echo 42 >"$(rows)"
+say "$(dpkg -P skep 2>&1 | grep '^skep: kept')"
+say "purged: $(ls -d /etc/swarm.yaml /etc/systemd/system/*/skep.service 2>/dev/null | wc -l) files, and in the data directory: $(ls -A /var/lib/skep)"
+dpkg -i /test/2.deb
+say "installed after the purge, the volume has: $(cat "$(until_ok rows)")"
+dpkg -r skep
+rm -rf /var/lib/skep/volumes
 dpkg -P skep
-say "purged: $(ls -d /var/lib/skep /etc/swarm.yaml /etc/systemd/system/*/skep.service 2>/dev/null | wc -l) files"
+say "purged without volumes: $(ls -d /var/lib/skep 2>/dev/null | wc -l) files"
 
 say end
