@@ -10,6 +10,7 @@ import (
 	"skep/appliance/manager/scheduler"
 	"skep/appliance/openports"
 	"skep/appliance/swarmbackup"
+	"skep/appliance/volumehost"
 	"skep/exec/containers/fileaccess"
 	"skep/pki/seal"
 )
@@ -63,7 +64,7 @@ func (n *node) newAPI(added features.List) (*engine.API, error) {
 		Connect:          n.member.Membership.Connect,
 		Trust:            n.images.CheckTrust,
 		ResolveImage:     n.images.Transfers.Resolve,
-		CheckDeparture:   func(ctx context.Context, id string) error { return n.images.Client().CheckDeparture(ctx, id) },
+		CheckDeparture:   n.checkDeparture,
 		TaggedAt:         n.images.Transfers.TaggedAt,
 		DeclaredVolumes:  n.images.Transfers.DeclaredVolumes,
 		LocalExecOnly:    n.machine.Config.Admin.LocalExecOnly,
@@ -112,4 +113,14 @@ func (n *node) openAPI(ctx context.Context) (err error) {
 	_ = n.configurer.Configure(ctx, n.machine.File.Config()) // a failure is shown as a problem: the API must come up to correct the file
 	n.front.SetHandler(handler)
 	return n.front.Listen(ctx)
+}
+
+// checkDeparture is [engine.Config.CheckDeparture]. The volumes of another node are checked with its removal.
+func (n *node) checkDeparture(ctx context.Context, id string) error {
+	if id == "" {
+		if err := volumehost.CheckDeparture(n.workloads.Volumes.Held(), n.machine.Host.Name()); err != nil {
+			return err
+		}
+	}
+	return n.images.Client().CheckDeparture(ctx, id)
 }

@@ -34,7 +34,7 @@ type ClusterAPI struct {
 	OwnKey func() seal.Secret
 	// HoldStop delays a stop of the node until release is called. It may be nil.
 	HoldStop func() (release func())
-	// CheckDeparture refuses the loss of a node with the last copy of a needed image; "" is this node. It may be nil.
+	// CheckDeparture refuses the loss of a node with data or an image that no other has; "" is this node. It may be nil.
 	CheckDeparture func(ctx context.Context, node string) error
 	// CheckNodeRemoval refuses to remove a node whose data the swarm still needs.
 	CheckNodeRemoval func(*store.Snapshot, *object.Node) error
