@@ -101,6 +101,7 @@ const (
 	ServiceLacksTasks  Kind = "service-lacks-tasks"
 	ServiceCrashes     Kind = "service-crashes"
 	ServiceOOMKilled   Kind = "service-oom-killed"
+	KilledWhileWriting Kind = "killed-while-writing"
 	ServiceUnhealthy   Kind = "service-unhealthy"
 	UpdateHeld         Kind = "update-held"
 	ReplicasOnOneNode  Kind = "replicas-on-one-node"

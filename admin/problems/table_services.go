@@ -21,6 +21,11 @@ var serviceGroups = []group{
 			Meaning:  "A task keeps running, but the kernel [has killed one of its processes](#crashes-and-oom-kills).",
 		},
 		{
+			Kind: KilledWhileWriting, Severity: Warning, Subject: OfService,
+			Sentence: "service {}: a task was killed while it was writing to its data, which may be incomplete",
+			Meaning:  "A task [did not end in time](services.md#how-a-task-is-stopped) after its stop signal.",
+		},
+		{
 			Kind: ServiceUnhealthy, Severity: Warning, Subject: OfService,
 			Sentence: "service {}: its task runs, but fails its health check",
 			Meaning:  "A task fails its health check, and [is left running](services.md#health-that-is-only-reported).",

@@ -11,6 +11,7 @@ import (
 	"skep/admin/api"
 	"skep/admin/problems"
 	"skep/exec/containers"
+	"skep/exec/containers/crashes"
 	"skep/exec/dockerpath"
 	"skep/exec/tasks"
 )
@@ -53,6 +54,19 @@ func failure(c containers.Failing) problems.Problem {
 	}
 	p.Elsewhere = c.Elsewhere
 	return p.WithPart(c.Spec).WithSince(c.Since).WithDetails(detail)
+}
+
+// KilledWhileWriting reports the services of which a task had no time to finish its writes.
+func KilledWhileWriting(killed []crashes.Series) (all []problems.Problem) {
+	const layout = "Jan 2 15:04 UTC"
+	for _, k := range killed {
+		all = append(all, problems.New(problems.KilledWhileWriting, k.Name).WithSince(k.Since).
+			WithDetails(
+				fmt.Sprintf("that was on %s, %s after its stop signal; this warning clears on %s", k.At.UTC().Format(layout), k.Cause, k.At.Add(k.Quiet).UTC().Format(layout)),
+				"check its data; then make sure that its first process handles the stop signal, or raise its stop_grace_period").
+			WithHint("skep service logs --since 24h "+api.ShellWord(k.Name)))
+	}
+	return all
 }
 
 // OutOfMemory reports when containers last lost a process because the machine's memory ran out, by their names.

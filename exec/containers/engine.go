@@ -38,7 +38,7 @@ type Images interface {
 type Config struct {
 	// Dir has a directory per container: sealed configuration, log, and writable layer.
 	// RunDir has the files that are void after a reboot, in "containers",
-	// "libcontainer" and "crashes"; it belongs on a tmpfs.
+	// "libcontainer", "crashes" and "unsaved"; it belongs on a tmpfs.
 	Dir, RunDir string
 	// Exe is the program that shims run from. ExeReady, if it is not nil, is called before each
 	// use. See shim.Install.
@@ -161,7 +161,7 @@ func newEngine(cfg Config, m runspec.Machine) *Engine {
 		procs: e.procs, nets: e.nets, mounts: e.mounts, jobs: e.jobs, shims: e.shims,
 	}
 	e.sqliteLogs = sqliteLogs{dirs: dirs, index: e.index, procs: e.procs, volumes: cfg.Volumes, logger: cfg.Logger}
-	e.failures = failures{index: e.index, ledger: crashes.Open(filepath.Join(cfg.RunDir, "crashes"))}
+	e.failures = failures{index: e.index, ledger: crashes.Open(filepath.Join(cfg.RunDir, "crashes")), unsaved: crashes.Open(filepath.Join(cfg.RunDir, "unsaved"))}
 	e.shortage = &shortage{
 		index: e.index, procs: e.procs, events: e.events, ledger: e.failures.ledger,
 		wake: make(chan struct{}, 1), machine: procs.MachineKills(), pending: map[string]crashes.Failure{},

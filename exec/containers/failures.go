@@ -22,6 +22,8 @@ const (
 type failures struct {
 	index  *index
 	ledger *crashes.Ledger
+	// unsaved has the kills during a write. Unlike crashes, a change of the service does not end them.
+	unsaved *crashes.Ledger
 }
 
 // failureOf returns a failure of a container, without its details.

@@ -13,19 +13,53 @@ import (
 
 	"skep/exec/containers/netconf"
 	"skep/exec/containers/record"
+	"skep/exec/containers/saving"
 	"skep/store/errkind"
 	"skep/store/pace"
 )
 
 // Stop sends a container its stop signal, and kills it if it has not ended after timeout.
-// An empty sig and a nil timeout mean the container's own.
+// An empty sig and a nil timeout mean the container's own. Without any timeout it gets [saving] time.
 func (e *Engine) Stop(ctx context.Context, ref, sig string, timeout *time.Duration) error {
 	c, err := e.index.find(ref)
 	if err != nil {
 		return err
 	}
-	done := c.killSooner(timeout)
-	err = c.lock(ctx)
+	return e.stopInTurn(ctx, c, sig, c.graceFor(timeout))
+}
+
+// StopWhenSaved is [Engine.Stop] without any timeout, also for a container that has its own. A task that was created
+// by 1.2.0 has one although its service has none.
+func (e *Engine) StopWhenSaved(ctx context.Context, ref string) error {
+	c, err := e.index.find(ref)
+	if err != nil {
+		return err
+	}
+	return e.stopInTurn(ctx, c, "", gracePeriod{length: record.DefaultGrace, isDefault: true})
+}
+
+// gracePeriod is the time between a stop signal and the kill. A negative length has no end.
+type gracePeriod struct {
+	length time.Duration
+	// isAsked is set if the caller has named it, and isDefault if nobody has.
+	isAsked, isDefault bool
+}
+
+func (c *instance) graceFor(timeout *time.Duration) gracePeriod {
+	if timeout != nil {
+		return gracePeriod{length: *timeout, isAsked: true}
+	}
+	r := c.Record()
+	return gracePeriod{length: r.Grace(), isDefault: !r.HasGrace()}
+}
+
+// stopInTurn is stop for a caller that does not hold op.
+func (e *Engine) stopInTurn(ctx context.Context, c *instance, sig string, grace gracePeriod) error {
+	done := func() {}
+	if grace.isAsked {
+		done = c.killSooner(&grace.length)
+	}
+	err := c.lock(ctx)
 	done()
 	if err != nil {
 		return err
@@ -34,11 +68,11 @@ func (e *Engine) Stop(ctx context.Context, ref, sig string, timeout *time.Durati
 	if !c.Status().Running {
 		return errkind.Errorf(errdefs.ErrNotModified, "container %s is already stopped", c.id)
 	}
-	return e.stop(ctx, c, sig, timeout)
+	return e.stop(ctx, c, sig, grace)
 }
 
 // stop ends a running container. The caller holds op.
-func (e *Engine) stop(ctx context.Context, c *instance, sig string, timeout *time.Duration) error {
+func (e *Engine) stop(ctx context.Context, c *instance, sig string, grace gracePeriod) error {
 	r := c.Record()
 	var err error
 	s := r.StopSignal()
@@ -56,19 +90,32 @@ func (e *Engine) stop(ctx context.Context, c *instance, sig string, timeout *tim
 	}
 	defer c.melt(e.procs)()
 	e.nets.Drain(ctx, c.id, c.Status().Pid, e.runner.stopped)
-	grace := r.Grace()
-	if timeout != nil {
-		grace = *timeout
+	saver := e.saver(&r, c.Status().Pid)
+	if grace.length == 0 {
+		saver.Data = nil // that is a kill, and leaves no time to see a write
 	}
-	defer c.beginGrace(grace)()
+	waiting := saving.Stop{
+		Watch: e.watcher(ctx, saver),
+		Wait: func(early time.Duration) (bool, error) {
+			return e.signals.waitEnd(c, func() time.Time { return c.killTimeLocked().Add(-early) })
+		},
+	}
+	if grace.isDefault && maySave(saver, s) {
+		waiting.Postpone = c.postponeKill
+	}
+	began := time.Now()
+	defer c.beginGrace(grace.length)()
 	if err = e.signals.signal(c, s); err != nil {
 		return err
 	}
 	if err = e.signals.thaw(c); err != nil {
 		return err
 	}
-	ended, err := e.signals.waitEnd(c, c.killTimeLocked)
-	if err == nil && !ended {
+	outcome, err := waiting.Await()
+	if outcome == saving.Writing {
+		e.noteKillDuringWrite(&r, time.Since(began))
+	}
+	if err == nil && outcome != saving.Ended {
 		if err = e.signals.signal(c, unix.SIGKILL); err != nil {
 			return err
 		}
@@ -171,7 +218,7 @@ func (e *Engine) Restart(ctx context.Context, ref, sig string, timeout *time.Dur
 	c.record.Host.AutoRemove = false
 	c.mu.Unlock()
 	if c.Status().Running {
-		err = e.stop(ctx, c, sig, timeout)
+		err = e.stop(ctx, c, sig, c.graceFor(timeout))
 	}
 	c.mu.Lock()
 	c.record.Host.AutoRemove = auto

@@ -25,9 +25,6 @@ import (
 // healthPoll is the interval of checks of a container's health status.
 const healthPoll = 200 * time.Millisecond
 
-// defaultGrace is how long a task may take to stop if its service does not say.
-const defaultGrace = 10 * time.Second
-
 // senderGrace is how long a task waits for its image after the node that was sending it has stopped.
 const senderGrace = time.Minute
 
@@ -39,6 +36,7 @@ type Containers interface {
 	CreateWith(ctx context.Context, name string, req container.CreateRequest, x containers.Extra) (container.CreateResponse, error)
 	StartInTurn(ctx context.Context, ref string) error
 	Stop(ctx context.Context, ref, signal string, timeout *time.Duration) error
+	StopWhenSaved(ctx context.Context, ref string) error
 	Remove(ctx context.Context, ref string, force, volumes bool) error
 	Wait(ctx context.Context, ref string, until container.WaitCondition) (func(context.Context) (container.WaitResponse, error), error)
 	Inspect(ctx context.Context, ref string, size bool) (container.InspectResponse, error)
@@ -316,8 +314,7 @@ func (c *Controller) Shutdown(ctx context.Context) error {
 	if in.State == nil || !in.State.Running {
 		return c.release(ctx, in)
 	}
-	grace := c.grace()
-	err = c.x.Containers.Stop(ctx, c.name, "", &grace)
+	err = c.stop(ctx, c.name)
 	if errdefs.IsNotFound(err) || errdefs.IsNotModified(err) {
 		return nil
 	}
@@ -350,11 +347,20 @@ func (c *Controller) Status(ctx context.Context) (*swarm.ContainerStatus, []swar
 	return st, hostPorts(c.a, in), nil
 }
 
+// stop ends a container of the task's service.
+func (c *Controller) stop(ctx context.Context, ref string) error {
+	if grace := c.a.Revision.Spec.ContainerSpec.StopGracePeriod; grace != nil {
+		return c.x.Containers.Stop(ctx, ref, "", grace)
+	}
+	return c.x.Containers.StopWhenSaved(ctx, ref)
+}
+
+// grace returns [containers.Extra.StopGrace].
 func (c *Controller) grace() time.Duration {
 	if g := c.a.Revision.Spec.ContainerSpec.StopGracePeriod; g != nil {
-		return *g
+		return max(*g, time.Nanosecond) // 0 means that the service has none
 	}
-	return defaultGrace
+	return 0
 }
 
 // hostPorts returns the ports in host mode, with the ports of the node that were chosen.

@@ -157,5 +157,5 @@ func (t *RestoreTest) Ended(ctx context.Context) error {
 
 // Stop ends the container as it would end a task.
 func (t *RestoreTest) Stop(ctx context.Context) error {
-	return t.c.x.Containers.Stop(ctx, t.ID, "", new(t.c.grace()))
+	return t.c.stop(ctx, t.ID)
 }

@@ -142,6 +142,7 @@ func (d *Diagnosis) readFiles(disks []problems.Disk) []problems.Problem {
 	return slices.Concat(brief,
 		nodecheck.LargeAudit(d.Audits.Size(), disks),
 		nodecheck.DockerMounts(containers.MisleadingMounts()),
+		nodecheck.KilledWhileWriting(containers.KilledDuringWrites()),
 		nodecheck.Failing(containers.Failing()), // last, because a report is cut at its end
 	)
 }

@@ -39,7 +39,9 @@ type Failure struct {
 	Cause string
 	// GaveUp is set if the restart policy has used up its attempts.
 	GaveUp bool
-	At     time.Time
+	// DuringWrite is set for a kill at the end of a stop, while the container wrote to its data.
+	DuringWrite bool `json:",omitempty"`
+	At          time.Time
 }
 
 // Series is the recent failures of one subject: either its crashes or its OOM kills.
@@ -75,7 +77,7 @@ func (s *Series) add(f Failure) {
 	}
 	repeats := len(s.Incidents)-first >= minCrashes && f.At.Sub(s.Incidents[first]) >= minSpan
 	s.Since = time.Time{}
-	if repeats || f.Killed || f.GaveUp {
+	if repeats || f.Killed || f.GaveUp || f.DuringWrite {
 		s.Since = s.Incidents[first]
 		s.Quiet = quiet
 	}
@@ -93,7 +95,7 @@ func (s *Series) addIncident(at time.Time) {
 // short bursts on one day are not taken for a slow loop. The delay before a restart doubles, so the next gap can be
 // four times as long as that one.
 func (s *Series) quietTime() time.Duration {
-	if s.GaveUp { // it stays down
+	if s.GaveUp || s.DuringWrite { // it stays down, or its data may stay damaged
 		return window
 	}
 	var gaps []time.Duration
