@@ -108,7 +108,7 @@ type ReleaseReply struct {
 	NotStored string `json:",omitempty"`
 	// To is the release that a rollback returns to.
 	To uint64 `json:",omitzero"`
-	// Run is a release that is left to the client: it is not stored, or it changes nothing.
+	// Run is a release that is not stored, for example because it changes nothing. The client can watch its services.
 	Run *object.Release `json:",omitempty"`
 }
 

@@ -28,7 +28,7 @@ type API struct {
 	Services *swarmapi.API
 	Plans    *stackplan.API
 	// Self serves the node's whole API, through which a deploy creates networks, secrets and volumes, and asks other
-	// nodes. If it is nil, releases are left to the client.
+	// nodes. If it is nil, no release is stored or run.
 	Self http.Handler
 	// Audit records the steps of releases. It may be nil if Self is.
 	Audit func(admin.Record) error

@@ -62,7 +62,7 @@ func (a *API) record(ctx context.Context, plan stackplan.CheckedPlan, decided *o
 	caller := admin.Caller(ctx)
 	planned.By, planned.Role = cmp.Or(caller.Name, caller.Role.String()), caller.Role.String()
 	for i := range plan.Steps {
-		plan.Steps[i].Body = nil // only the previews of older dashboards need the specs in the reply
+		plan.Steps[i].Body = nil // only a plan has the specs in its reply
 	}
 	err = a.State.Change(ctx, func(s *store.Snapshot, tx *store.Tx) error {
 		if stackFingerprint(s, planned.Stack) != stackFingerprint(plan.State, planned.Stack) {

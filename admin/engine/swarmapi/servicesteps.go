@@ -22,6 +22,7 @@ func (a *API) Pipeline() pipeline.Pipeline {
 		skipJobsStep(),
 		homesStep(),
 	}
-	// The image is the last of the checks, because it may wait for a registry.
+	// The features add their steps in appliance/features. The image is the last of the checks, because it may wait
+	// for a registry.
 	return slices.Concat(core, a.Added, pipeline.Pipeline{a.imageStep(), a.warningsStep()})
 }
