@@ -129,7 +129,7 @@ func TestStack_TakesWhatPeopleSave(t *testing.T) {
 		{"byte-order mark", "\ufeff" + text, ""},
 		{"UTF-16", string(utf16le), ""},
 		{"carriage returns", strings.ReplaceAll(text, "\n", "\r\n"), ""},
-		{"Latin-1", strings.ReplaceAll(text, "ö", "\xf6"), file + ": yaml: invalid trailing UTF-8 octet\n"},
+		{"Latin-1", strings.ReplaceAll(text, "ö", "\xf6"), file + ":4: the line is not UTF-8; save the file as UTF-8\n"},
 		{"indentation", "services:\n  web:\n    image: a\n   init: true\n", file + ":1: did not find expected key: this line or a later one is not indented like the other keys of its section\n"},
 		{"tab", strings.ReplaceAll(text, "    image", "\timage"), file + ":3: found character that cannot start any token\n"},
 		{"fence", "```yaml\n" + text + "```\n", ""},
