@@ -106,7 +106,7 @@ func TestDump_IsSavedOnlyIfItSucceeds(t *testing.T) {
 	}
 	_, err = c.Unpack(ctx, "b", at(1), req.Repository, made.ID, nil)
 	must(t, err, c.Activate(ctx, "b", at(2), volumerpc.Source{Origin: object.OriginBackup}))
-	b.has(t, "pg", "dump", "sh -c pg_dumpall")
+	b.has(t, "pg", "dump", "sh -e -c pg_dumpall")
 }
 
 func TestDump_ThatHangsIsKilledAndHoldsUpNoCopy(t *testing.T) {
