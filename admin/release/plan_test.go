@@ -29,7 +29,14 @@ func TestPlan_TouchesOnlyWhatDiffers(t *testing.T) {
 			steps: "keep db, keep migrate, update a-web",
 		},
 		"a restart by hand": {harm: func(s *State) { s.Service("s_db").Spec.TaskTemplate.ForceUpdate++ }, steps: "keep db, keep migrate, keep a-web"},
-		"defaults":          {harm: func(s *State) { s.put(object.WithDefaults(db)) }, steps: "keep db, keep migrate, keep a-web"},
+		"defaults": {
+			harm: func(s *State) {
+				full := object.WithDefaults(db)
+				full.TaskTemplate.ContainerSpec.StopGracePeriod = nil // ten seconds are not the same as none
+				s.put(full)
+			},
+			steps: "keep db, keep migrate, keep a-web",
+		},
 		"one image": {
 			want:  Wanted{Services: []swarm.ServiceSpec{specOf("a-web", "app:2", after("migrate")), migrate, db}},
 			steps: "keep db, keep migrate, update a-web",

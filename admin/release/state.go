@@ -106,9 +106,19 @@ func normalized(spec swarm.ServiceSpec) swarm.ServiceSpec {
 	return spec
 }
 
+// comparedForm is [normalized], but adds no grace period. A task without one gets time to save, which it does not get
+// with the ten seconds that the API shows as the default.
+func comparedForm(spec swarm.ServiceSpec) swarm.ServiceSpec {
+	full := normalized(spec)
+	if c := spec.TaskTemplate.ContainerSpec; c != nil && c.StopGracePeriod == nil {
+		full.TaskTemplate.ContainerSpec.StopGracePeriod = nil
+	}
+	return full
+}
+
 // Differences returns what an update from one spec to another changes.
 func Differences(from, to swarm.ServiceSpec) []api.StackChange {
-	from, to = normalized(from), normalized(to)
+	from, to = comparedForm(from), comparedForm(to)
 	// Clients list the platforms of one image in different ways.
 	if imageOf(&from) == imageOf(&to) {
 		to.TaskTemplate.Placement.Platforms = from.TaskTemplate.Placement.Platforms
