@@ -38,7 +38,8 @@ func (e *Engine) Halt(ctx context.Context, maxGrace time.Duration) error {
 }
 
 // HaltSealed is [Engine.Halt] for a node whose records cannot be opened because it is
-// locked. Their stop signals are not known, so all containers get SIGTERM. It uses
+// locked. Their stop signals are not known, so all containers get SIGTERM, and are treated as without a timeout.
+// It uses
 // only RunDir and CgroupParent of c.
 func HaltSealed(ctx context.Context, c Config) error {
 	return newEngine(c, runspec.Machine{}).Halt(ctx, 0)
@@ -58,7 +59,10 @@ func (e *Engine) haltOne(ctx context.Context, id string, maxGrace time.Duration)
 		grace = r.Grace()
 		s = r.StopSignal()
 		saver = e.saver(&r, pid)
-		getsTime = !r.HasGrace() && maySave(saver, s)
+		getsTime = !r.HasGrace() && maySave(saver, s, c.Status())
+	} else {
+		saver = e.sealedSaver(id, pid)
+		getsTime = maySave(saver, s, record.Status{})
 	}
 	if maxGrace > 0 && (grace < 0 || grace > maxGrace) {
 		grace = maxGrace

@@ -39,6 +39,8 @@ type instance struct {
 	layer atomic.Pointer[measuredLayer]
 	// everStopped is set once somebody has asked it to end, also if it has been started since.
 	everStopped atomic.Bool
+	// isSaving is set during a stop in which it gets time to save.
+	isSaving atomic.Bool
 	// signalled is when a user last sent it a signal.
 	signalled atomic.Pointer[time.Time]
 	// ending is held from the events of its end until st has that end.

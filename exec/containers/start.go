@@ -29,6 +29,9 @@ func (e *Engine) Start(ctx context.Context, ref string) error {
 // StartInTurn starts a container that is not running, after all starts that were
 // requested before it, and after those of Start.
 func (e *Engine) StartInTurn(ctx context.Context, ref string) error {
+	if err := e.awaitSavers(ctx, ref); err != nil {
+		return err
+	}
 	return e.startFor(ctx, ref, startedByNode)
 }
 

@@ -82,6 +82,7 @@ func (e *Engine) stop(ctx context.Context, c *instance, sig string, grace graceP
 	if err != nil {
 		return err
 	}
+	before := c.Status()
 	c.update(func(s *record.Status) { s.Stopped = true })
 	c.everStopped.Store(true)
 	if c.Status().Restarting {
@@ -89,8 +90,7 @@ func (e *Engine) stop(ctx context.Context, c *instance, sig string, grace graceP
 		return nil
 	}
 	defer c.melt(e.procs)()
-	e.nets.Drain(ctx, c.id, c.Status().Pid, e.runner.stopped)
-	saver := e.saver(&r, c.Status().Pid)
+	saver := e.saver(&r, before.Pid)
 	if grace.length == 0 {
 		saver.Data = nil // that is a kill, and leaves no time to see a write
 	}
@@ -100,9 +100,12 @@ func (e *Engine) stop(ctx context.Context, c *instance, sig string, grace graceP
 			return e.signals.waitEnd(c, func() time.Time { return c.killTimeLocked().Add(-early) })
 		},
 	}
-	if grace.isDefault && maySave(saver, s) {
+	if grace.isDefault && maySave(saver, s, before) {
 		waiting.Postpone = c.postponeKill
+		c.isSaving.Store(true)
+		defer c.isSaving.Store(false)
 	}
+	e.nets.Drain(ctx, c.id, before.Pid, e.runner.stopped)
 	began := time.Now()
 	defer c.beginGrace(grace.length)()
 	if err = e.signals.signal(c, s); err != nil {

@@ -72,6 +72,16 @@ func do(a []string) int {
 		fmt.Println("waiting")
 		<-c
 		os.Exit(num(arg(1)))
+	case "save": // wait for SIGTERM, and write a file with N bytes, ten in a second
+		c := make(chan os.Signal, 1)
+		signal.Notify(c, syscall.SIGTERM)
+		fmt.Println("waiting")
+		<-c
+		for i := range num(arg(2)) {
+			_ = os.WriteFile(arg(1), make([]byte, i+1), 0o644)
+			time.Sleep(100 * time.Millisecond)
+		}
+		return 3
 	case "deaf": // wait, whatever is asked
 		signal.Ignore(syscall.SIGTERM)
 		fmt.Println("deaf")
