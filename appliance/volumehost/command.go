@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"regexp"
 	"strings"
 
 	"github.com/moby/moby/api/types/container"
@@ -16,7 +17,16 @@ import (
 // fails before "| gzip" succeeds. Debian's sh lacks that option, and its images have bash.
 const withPipefail = `if (set -o pipefail) 2>/dev/null; then exec sh -e -o pipefail -c "$1"; fi
 if command -v bash >/dev/null; then exec bash -e -o pipefail -c "$1"; fi
-echo "this image has no shell that notices a failure within a pipeline: remove the pipeline, or install bash" >&2; exit 1`
+`
+
+// These follow withPipefail, for an image that has no such shell.
+const (
+	withoutPipefail = `exec sh -e -c "$1"`
+	refusePipeline  = `echo "this image has no shell that notices a failure within a pipeline: remove the pipeline, or install bash" >&2; exit 1`
+)
+
+// noPipeline matches the parts of a command in which a bar joins no commands.
+const noPipeline = `\\.|'[^']*'|"(?:[^"\\]|\\.)*"|\|\|`
 
 // command is a shell command from a volume's options, which dumps a database, loads a dump, or verifies restored
 // data. It runs in a container of the volume's service, as with docker exec.
@@ -30,10 +40,13 @@ type command struct {
 
 // line returns a command line that ends at the first failure. Otherwise a dump of two databases succeeds with one.
 func (c command) line() []string {
-	if mayHavePipeline := strings.Contains(strings.ReplaceAll(c.text, "||", ""), "|"); mayHavePipeline {
-		return []string{"sh", "-c", withPipefail, "sh", c.text}
+	switch {
+	case !strings.Contains(c.text, "|"):
+		return []string{"sh", "-e", "-c", c.text}
+	case strings.Contains(regexp.MustCompile(noPipeline).ReplaceAllString(c.text, ""), "|"):
+		return []string{"sh", "-c", withPipefail + refusePipeline, "sh", c.text}
 	}
-	return []string{"sh", "-e", "-c", c.text}
+	return []string{"sh", "-c", withPipefail + withoutPipefail, "sh", c.text} // the bar may be in "$(a | b)"
 }
 
 // exitError is the error of a command that has ended with a code other than 0.

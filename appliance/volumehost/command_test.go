@@ -29,16 +29,18 @@ func TestCommand_FailsAtItsFirstFailure(t *testing.T) {
 	}
 }
 
-func TestCommand_RefusesAPipelineThatItCannotCheck(t *testing.T) {
+func TestCommand_RefusesOnlyAPipelineThatItCannotCheck(t *testing.T) {
 	// This shell has no pipefail, and there is no bash beside it.
-	line := command{text: "echo a | cat"}.line()
 	bin := t.TempDir()
 	if err := os.Symlink("/bin/sh", filepath.Join(bin, "sh")); err != nil {
 		t.Fatal(err)
 	}
-	cmd := exec.CommandContext(t.Context(), line[0], line[1], strings.Replace(line[2], "set -o pipefail", "set -o unknown", 1), line[3], line[4])
-	cmd.Env = []string{"PATH=" + bin}
-	if got, err := cmd.CombinedOutput(); err == nil || !strings.Contains(string(got), "remove the pipeline") {
-		t.Errorf("got %q, %v", got, err)
+	for text, refused := range map[string]bool{`echo a | cat`: true, `echo 'a' | echo "b"`: true, `echo '|' "a|b" \|`: false, `false || echo a`: false} {
+		line := command{text: text}.line()
+		cmd := exec.CommandContext(t.Context(), line[0], line[1], strings.Replace(line[2], "set -o pipefail", "set -o unknown", 1), line[3], line[4])
+		cmd.Env = []string{"PATH=" + bin}
+		if got, err := cmd.CombinedOutput(); (err != nil) != refused || strings.Contains(string(got), "remove the pipeline") != refused {
+			t.Errorf("%s: got %q, %v", text, got, err)
+		}
 	}
 }
