@@ -16,6 +16,8 @@ import (
 	"skep/exec/tasks"
 )
 
+const timeLayout = "Jan 2 15:04 UTC"
+
 // Failing reports the containers and services that keep crashing, or have lost processes to their memory limit.
 func Failing(failing []containers.Failing) (all []problems.Problem) {
 	for _, c := range failing {
@@ -30,8 +32,7 @@ func Failing(failing []containers.Failing) (all []problems.Problem) {
 }
 
 func failure(c containers.Failing) problems.Problem {
-	const layout = "Jan 2 15:04 UTC"
-	last, name := c.At.UTC().Format(layout), api.ShellWord(c.Name)
+	last, name := c.At.UTC().Format(timeLayout), api.ShellWord(c.Name)
 	detail := fmt.Sprintf("last crash on %s: %s", last, c.Cause)
 	if c.Killed {
 		detail = fmt.Sprintf("last OOM kill on %s, with a limit of %s", last, problems.Size(uint64(c.Limit)))
@@ -39,7 +40,7 @@ func failure(c containers.Failing) problems.Problem {
 	if c.GaveUp {
 		detail += "; its restart policy has given up"
 	} else {
-		detail += "; unless it happens again, this warning clears on " + c.At.Add(c.Quiet).UTC().Format(layout)
+		detail += "; unless it happens again, this warning clears on " + c.At.Add(c.Quiet).UTC().Format(timeLayout)
 	}
 	var p problems.Problem
 	switch {
@@ -58,11 +59,10 @@ func failure(c containers.Failing) problems.Problem {
 
 // KilledWhileWriting reports the services of which a task had no time to finish its writes.
 func KilledWhileWriting(killed []crashes.Series) (all []problems.Problem) {
-	const layout = "Jan 2 15:04 UTC"
 	for _, k := range killed {
 		all = append(all, problems.New(problems.KilledWhileWriting, k.Name).WithSince(k.Since).
 			WithDetails(
-				fmt.Sprintf("that was on %s, %s after its stop signal; this warning clears on %s", k.At.UTC().Format(layout), k.Cause, k.At.Add(k.Quiet).UTC().Format(layout)),
+				fmt.Sprintf("that was on %s, %s after its stop signal; this warning clears on %s", k.At.UTC().Format(timeLayout), k.Cause, k.At.Add(k.Quiet).UTC().Format(timeLayout)),
 				"check its data; then make sure that its first process handles the stop signal, or raise its stop_grace_period").
 			WithHint("skep service logs --since 24h "+api.ShellWord(k.Name)))
 	}

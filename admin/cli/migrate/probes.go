@@ -131,7 +131,7 @@ func (p probers) peers(ctx context.Context, side ProofSide, g *plan.Group) (map[
 			peers[service] = append(peers[service], list...)
 		}
 	}
-	return peers, err
+	return peers, nil
 }
 
 // verdict is the result of one check, or of several together.
