@@ -173,7 +173,7 @@ func (h *Host) Close(_ context.Context, ref volumerpc.Ref) error {
 func (h *Host) Demote(ctx context.Context, r volumerpc.Ref, taken int64) error {
 	ref := volumes.Ref(r)
 	return h.changeRole(ctx, ref, volumes.Closed, func() error {
-		// treesync needs its own note that the directory is a whole copy, so that a later sync can go on
+		// treesync needs its own note that the directory is a complete copy, so that a later sync can continue
 		// from it. If the note is missing after a crash, settle writes it again.
 		if held, err := h.volumes.Find(ref, volumes.Closed); err == nil {
 			if err = treesync.Adopt(held.Data, note{Epoch: ref.Epoch, Taken: taken, Lineage: held.Lineage, Bare: held.LeftEmpty}.encode()); err != nil {

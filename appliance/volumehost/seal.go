@@ -60,7 +60,7 @@ func settledStamps(ctx context.Context, dir string) (string, error) {
 	}
 }
 
-// seal notes that a home equals a snapshot, unless stamps is empty. The sync goes on without a seal, too.
+// seal notes that a home equals a snapshot, unless stamps is empty. The sync continues without a seal, too.
 func (sn *sender) seal(ctx context.Context, s *snapshot, stamps string) {
 	if stamps == "" {
 		return

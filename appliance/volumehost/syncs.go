@@ -146,7 +146,7 @@ func (h *Host) prepareCopy(ref volumes.Ref, mode volumerpc.Mode) (volumes.Held, 
 	l := knownLoss(held)
 	uncommittedLoss := l.Pinned != 0 && held.Taken < l.At
 	if err == nil && uncommittedLoss {
-		err = writeLoss(held, loss{}) // the sync with that loss has not committed, so the next is judged anew
+		err = writeLoss(held, loss{}) // the sync with that loss has not committed, so the next is checked again
 	}
 	// A whole copy is the fallback if the home is lost, and a live sync would leave it inconsistent.
 	spoilsWholeCopy := mode == volumerpc.Live && held.Taken != 0
@@ -164,7 +164,7 @@ func (h *Host) settle(id string) error {
 		return nil // the node has nothing of the volume, or is its home
 	}
 	if !slices.Contains(h.volumes.Present(), held) {
-		return nil // the copy's files were deleted or unmounted, and the next sync begins anew
+		return nil // the copy's files were deleted or unmounted, and the next sync starts from scratch
 	}
 	recorded := note{Epoch: held.Epoch, Taken: held.Taken, Lineage: held.Lineage}
 	if _, err := os.Lstat(held.Work); errors.Is(err, fs.ErrNotExist) && held.Taken != 0 {

@@ -19,9 +19,9 @@ import (
 
 // Halt ends all containers as the end of the machine does: each gets its stop signal
 // and is killed after its grace period, or after maxGrace if that is positive and
-// shorter. One without a timeout gets [saving] time. Nothing is recorded, so the next run of the node starts those again whose
-// restart policy says so, as after a power cut. It must not be called while
-// [Engine.Run] runs.
+// shorter. One without a timeout gets [saving] time. Nothing is recorded, so the next
+// run of the node starts those again whose restart policy says so, as after a power
+// cut. It must not be called while [Engine.Run] runs.
 func (e *Engine) Halt(ctx context.Context, maxGrace time.Duration) error {
 	running, err := os.ReadDir(e.dirs.RunDir(""))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -38,9 +38,8 @@ func (e *Engine) Halt(ctx context.Context, maxGrace time.Duration) error {
 }
 
 // HaltSealed is [Engine.Halt] for a node whose records cannot be opened because it is
-// locked. Their stop signals are not known, so all containers get SIGTERM, and are treated as without a timeout.
-// It uses
-// only RunDir and CgroupParent of c.
+// locked. Their stop signals are not known, so all containers get SIGTERM, and are
+// treated as without a timeout. It uses only RunDir and CgroupParent of c.
 func HaltSealed(ctx context.Context, c Config) error {
 	return newEngine(c, runspec.Machine{}).Halt(ctx, 0)
 }

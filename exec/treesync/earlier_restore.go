@@ -16,7 +16,7 @@ import (
 // (earlier.go). This file builds such a state as a complete tree, from the copy's present files and the differences that
 // lead back to it.
 //
-// Syncs go on meanwhile. The first pass copies what the state shares with the copy, and may read anything where a sync
+// Syncs continue meanwhile. The first pass copies what the state shares with the copy, and may read anything where a sync
 // writes. But a sync saves what it will change before it writes, so the states that exist after that pass cover all such
 // places. The second pass lays them over the tree, and does not read the copy.
 

@@ -23,7 +23,7 @@ func (in standIns) applyTo(plan *volumes.Recovery) {
 	}
 }
 
-// prepare has the data of a plan built, while the tasks still run on their present data. Syncs go on meanwhile, so a
+// prepare has the data of a plan built, while the tasks still run on their present data. Syncs continue meanwhile, so a
 // copy may leave the instant that it shared with that data. Its state of that instant is then built, too.
 func (a *API) prepare(ctx context.Context, s *store.Snapshot, plan *volumes.Recovery) (standIns, error) {
 	in := standIns{}

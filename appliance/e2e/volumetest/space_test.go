@@ -97,7 +97,7 @@ func spaceByKind(dir string) map[string]int64 {
 	used, seen := map[string]int64{}, map[uint64]bool{}
 	_ = filepath.Walk(dir, func(path string, info fs.FileInfo, err error) error {
 		if err != nil || info.IsDir() {
-			return nil //nolint:nilerr // syncs go on, and remove their scratch files
+			return nil //nolint:nilerr // syncs continue, and remove their scratch files
 		}
 		stat := info.Sys().(*syscall.Stat_t)
 		if !seen[stat.Ino] {

@@ -13,7 +13,7 @@ import (
 
 const (
 	discardedIsGone     = "discarded data is gone, and nothing else"
-	clonesAreWhole      = "kept data becomes a new volume, and the task goes on"
+	clonesAreWhole      = "kept data becomes a new volume, and the task keeps running"
 	acknowledgedIsQuiet = "an acknowledged warning is no problem"
 )
 
