@@ -69,7 +69,9 @@ func (c *s3Client) useRegion(region string) error {
 	if err != nil {
 		return err
 	}
-	core.SetS3EnableDualstack(false) // A firewall may allow only the host that the user has named.
+	// For Amazon, the library chooses the host. A firewall may allow only the kind that the user has named, and only the
+	// dual-stack kind has IPv6.
+	core.SetS3EnableDualstack(strings.Contains(t.Host, "dualstack."))
 	c.current.Store(&regionalClient{Core: core, region: region})
 	return nil
 }
@@ -148,10 +150,8 @@ func (c *s3Client) refusal(answer minio.ErrorResponse) error {
 	}
 	overloaded := status == http.StatusTooManyRequests || status == http.StatusRequestTimeout || answer.Code == "RequestTimeout"
 	lasting := status == http.StatusNotImplemented
-	// Each server has its own code, such as QuotaExceeded or XMinioAdminBucketQuotaExceeded.
-	full := status == http.StatusInsufficientStorage || strings.HasSuffix(answer.Code, "QuotaExceeded")
 	switch {
-	case full:
+	case isFull(answer):
 		return errkind.Errorf(ErrFull, "%w", err)
 	case answer.Code == minio.NoSuchKey:
 		return fs.ErrNotExist
@@ -169,4 +169,16 @@ func (c *s3Client) refusal(answer minio.ErrorResponse) error {
 		return &outage{cause: err, answered: true}
 	}
 	return err
+}
+
+// isFull reports whether a server has refused a file because the bucket has reached its limit. S3 has no code for that.
+func isFull(answer minio.ErrorResponse) bool {
+	// Some servers have a code of their own, such as QuotaExceeded or XMinioAdminBucketQuotaExceeded.
+	if answer.StatusCode == http.StatusInsufficientStorage || strings.HasSuffix(answer.Code, "QuotaExceeded") {
+		return true
+	}
+	// Garage and Backblaze B2 respond as they do to a wrong key, so only their message tells the two apart.
+	message := strings.ToLower(answer.Message)
+	namesLimit := strings.Contains(message, "quota is reached") || strings.Contains(message, "storage cap exceeded")
+	return answer.StatusCode == http.StatusForbidden && namesLimit
 }
