@@ -152,10 +152,12 @@ func (r *Repository) saveSnapshot(ctx context.Context, name string, tags []strin
 		Time: cmp.Or(opts.Time, time.Now()).UTC(), Paths: []string{"/" + name}, Hostname: cmp.Or(opts.Series, ownTag), Tags: tags,
 	}}
 	err := r.locked(ctx, false, func(held context.Context) error {
-		earlier, err := r.loadSeries(held, s.Hostname)
+		all, err := r.loadReadable(held)
 		if err != nil {
 			return err
 		}
+		s.Tags = append(s.Tags, tagsToFollow(all, s.Time)...)
+		earlier := seriesIn(all, s.Hostname)
 		x, err := r.loadIndexOf(held, only)
 		if err != nil {
 			return err
@@ -191,9 +193,19 @@ func (x *index) saveTree(ctx context.Context, s *repofile.Snapshot, parent snaps
 
 // loadSeries returns the readable snapshots of a series.
 func (r *Repository) loadSeries(ctx context.Context, name string) (series, error) {
+	all, err := r.loadReadable(ctx)
+	return seriesIn(all, name), err
+}
+
+// loadReadable is loadSnapshots for a caller that can do without the damaged ones.
+func (r *Repository) loadReadable(ctx context.Context) ([]snapshotFile, error) {
 	all, err := r.loadSnapshots(ctx)
 	if errors.Is(err, ErrDamaged) {
 		err = nil
 	}
-	return slices.DeleteFunc(all, func(s snapshotFile) bool { return !s.inSeries(name) }), err
+	return all, err
+}
+
+func seriesIn(all []snapshotFile, name string) series {
+	return slices.DeleteFunc(slices.Clone(all), func(s snapshotFile) bool { return !s.inSeries(name) })
 }

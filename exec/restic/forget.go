@@ -151,7 +151,7 @@ func counted(rules []*rule, t time.Time) (kept bool) {
 	return kept
 }
 
-// retain divides snapshots that are sorted by time.
+// retain divides snapshots that are sorted, the oldest first. It keeps those that were made after latest.
 //
 // The rules are applied twice: to all snapshots, and to those without a flaw. So a flawed one
 // stays for its time, since a part of it may be of use, and yet takes no good one's place.
@@ -161,9 +161,10 @@ func retain(all []snapshotFile, latest snapshotFile, keep backupspec.Keep, zone 
 		zone = time.UTC
 	}
 	ofAll, ofGood := rulesOf(keep), rulesOf(keep)
-	var dataKept, proofKept bool
+	var reachedLatest, dataKept, proofKept bool
 	for _, s := range slices.Backward(all) {
-		if keepAll || !s.inSeries(latest.Hostname) || s.Time.After(latest.Time) { // A clock may have been wrong.
+		reachedLatest = reachedLatest || s.id == latest.id
+		if keepAll || !s.inSeries(latest.Hostname) || !reachedLatest {
 			kept = append(kept, s)
 			continue
 		}

@@ -66,7 +66,7 @@ func (r *Repository) forgetUnlocked(ctx context.Context, want retention) (int, e
 // retainAhead returns what [retain] would decide after a good snapshot at the time now. That snapshot may never be made,
 // so the latest one, the last one with data, and the last verified one are kept regardless.
 func retainAhead(all []snapshotFile, latest snapshotFile, want retention, now time.Time) (kept, gone []snapshotFile) {
-	if latest.shrunk() || !now.After(latest.Time) {
+	if latest.shrunk() {
 		return retain(all, latest, want.keep, want.zone, want.spared...)
 	}
 	// next takes a place in the retention rules. Its summary is empty, so it does not count as having data.

@@ -93,7 +93,7 @@ func (s snapshotFile) describe() Snapshot {
 	return d
 }
 
-// loadSnapshots returns them sorted by time. With ErrDamaged it also returns those that are whole.
+// loadSnapshots returns them in the order in which they were made. With ErrDamaged it also returns those that are whole.
 func (r *Repository) loadSnapshots(ctx context.Context) ([]snapshotFile, error) {
 	files, err := r.list(ctx, snapshotsDir)
 	if err != nil {
@@ -120,7 +120,7 @@ func (r *Repository) loadSnapshots(ctx context.Context) ([]snapshotFile, error) 
 		return nil, err
 	}
 	all = slices.DeleteFunc(all, func(s snapshotFile) bool { return s.Path == "" })
-	slices.SortFunc(all, func(a, b snapshotFile) int { return cmp.Or(a.Time.Compare(b.Time), cmp.Compare(a.Path, b.Path)) })
+	slices.SortFunc(all, compareOrder)
 	return all, cmp.Or(damage...)
 }
 
