@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/containerd/errdefs"
+	"github.com/moby/moby/api/types/swarm"
 
 	"skep/appliance/wire/volumerpc"
 	"skep/store"
@@ -35,6 +36,8 @@ const (
 	// hang.
 	dumpSlotTime  = 15 * time.Second
 	filesSlotTime = 30 * time.Minute
+	// dumpWarmUp is how long a task must have run before a scheduled dump. A database that is still starting refuses it.
+	dumpWarmUp = 30 * time.Second
 )
 
 // backupPlanner is the part of a pass that decides when backups are made and verified.
@@ -64,7 +67,7 @@ func (bp *backupPlanner) backupSteps(v *object.Volume) (steps []step) {
 		return nil
 	}
 	due := bp.backupDue(v)
-	if due && !slices.ContainsFunc(bp.usage.BackupSet(v), bp.isBeingChecked) {
+	if due && !bp.dumpAwaitsTask(v) && !slices.ContainsFunc(bp.usage.BackupSet(v), bp.isBeingChecked) {
 		steps = append(steps, bp.backupStep(v))
 	}
 	// A verification that no user has asked for waits while a backup is due. That backup replaces the
@@ -77,6 +80,21 @@ func (bp *backupPlanner) backupSteps(v *object.Volume) (steps []step) {
 
 func (bp *backupPlanner) canBackUp(v *object.Volume) bool {
 	return bp.confirmed(v) && !rules.Halted(v) && !restoresOnHome(v)
+}
+
+// dumpAwaitsTask reports whether a scheduled dump has to wait for the task in which it runs, as after a reboot or during
+// an update. If that task never starts, the backup is reported as overdue. A user's request does not wait, and neither
+// does a volume whose services are stopped: those fail, and say why.
+func (bp *backupPlanner) dumpAwaitsTask(v *object.Volume) bool {
+	isAsked := v.Backup.Asked != v.Backup.Answered
+	if rules.OptionsOf(v).Dump == "" || isAsked {
+		return false
+	}
+	tasks := bp.wantedTasks([]*object.Volume{v})
+	canDump := func(t *object.Task) bool {
+		return t.Status.State == swarm.TaskStateRunning && bp.elapsed(t.RunningSince, dumpWarmUp)
+	}
+	return len(tasks) > 0 && !slices.ContainsFunc(tasks, canDump)
 }
 
 // isBeingChecked reports whether a volume is unavailable for backups only until its home's next inventory, as it is
