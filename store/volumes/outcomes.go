@@ -57,7 +57,8 @@ func NoteProof(v *object.Volume, tried object.Backup, outcome object.Verificatio
 		}
 	}
 	provedForThisVolume := tried.Proved != 0 && tried.Series == v.ID
-	isNewest := b.Proved == nil || tried.Taken >= b.Proved.Taken
+	isLast := b.Last != nil && b.Last.ID == tried.ID // whatever the clock said
+	isNewest := isLast || b.Proved == nil || tried.Taken >= b.Proved.Taken
 	wasRecordedAsProved := b.Proved != nil && b.Proved.ID == outcome.Snapshot
 	switch {
 	case provedForThisVolume && isNewest:

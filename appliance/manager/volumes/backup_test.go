@@ -208,3 +208,41 @@ func TestBackup_ItsErrorHasTheNameOfTheNode(t *testing.T) {
 		t.Errorf("got %q", v.Backup.Error)
 	}
 }
+
+func TestBackupSteps_AScheduledDumpWaitsForItsTask(t *testing.T) {
+	for name, c := range map[string]struct {
+		ran         time.Duration
+		asked, want bool
+	}{
+		"the task has just started": {ran: time.Second},
+		"it has run for a while":    {ran: time.Minute, want: true},
+		"a user asks":               {ran: time.Second, asked: true, want: true},
+	} {
+		pg := object.Volume{Target: "offsite", Options: map[string]string{"backup": "offsite", "dump": "pg_dump"}}
+		pg.Backup.Since = ago(48 * time.Hour)
+		if c.asked {
+			pg.Backup.Asked = 1
+		}
+		r := twoVolumes{pg: pg, ran: c.ran}.settle(t)
+		if steps := r.backups.backupSteps(r.byID["id"]); len(steps) > 0 != c.want {
+			t.Errorf("%s: got %v", name, steps)
+		}
+	}
+}
+
+func TestRefresh_ACopyStaysNewerThanAnEarlierBackupWhenTheClockIsSetBack(t *testing.T) {
+	for name, c := range map[string]struct {
+		// before is the ID of the last backup when the sync began.
+		before    string
+		wantOlder bool
+	}{
+		"the backup came first":       {before: "last", wantOlder: true},
+		"it was made during the sync": {before: "earlier"},
+	} {
+		v := &object.Volume{Backup: object.BackupStatus{Last: &object.Backup{ID: "last", Taken: ago(-time.Hour)}}}
+		keepBackupOlder(v, &object.Backup{ID: c.before}, ago(0))
+		if isOlder := v.Backup.Last.Taken < ago(0); isOlder != c.wantOlder {
+			t.Errorf("%s: the backup counts as older: %t", name, isOlder)
+		}
+	}
+}

@@ -167,7 +167,18 @@ func (j *job) refresh(ctx context.Context) (effect, error) {
 		}
 		c.Epoch = v.Epoch
 		noteCopied(c, o.Result)
+		i := slices.IndexFunc(j.batch, func(m *object.Volume) bool { return m.ID == v.ID })
+		keepBackupOlder(v, j.batch[i].Backup.Last, o.Taken)
 	}, err
+}
+
+// keepBackupOlder corrects the time of v's last backup after a sync with the snapshot time taken. before was the last
+// backup when that sync began, so it has older data than the copy, even if the home's clock has been set back since. A
+// promotion and status compare the two times, and would otherwise prefer the backup.
+func keepBackupOlder(v *object.Volume, before *object.Backup, taken int64) {
+	if last := v.Backup.Last; last != nil && before != nil && last.ID == before.ID {
+		last.Taken = min(last.Taken, taken-1)
+	}
 }
 
 // noteCopied writes what a sync has sent into the entry of its copy.
