@@ -218,14 +218,16 @@ func summary(now time.Time, d api.DataDir) string {
 	return string(d.Kind) + ", " + size(d.Size) + ", last written " + api.Age(now, d.LastWrite) + " ago"
 }
 
-// offerNewer tells a user who is about to restore a backup that a promotion would give newer data.
+// offerNewer tells a user who is about to restore a backup that a promotion would give newer data. The server
+// has already named the copies, so this is for other data, such as a directory that was set aside.
 func (c commands) offerNewer(ctx context.Context, name string, backup time.Time) {
 	var ps api.Promotions
 	if err := c.get(ctx, path(name, "promotions"), &ps); err != nil || len(ps.Copies) == 0 {
 		return // the volume works, or no node has data of it
 	}
 	p := ps.Copies[0]
-	if p.Data != nil && !p.Stays && p.Data.LastWrite.After(backup) {
+	isCopy := !p.Taken.IsZero()
+	if p.Data != nil && !p.Stays && !isCopy && p.Data.LastWrite.After(backup) {
 		c.say("%s has data that was written after this backup (%s). To use that data instead, run: skep volume promote %s", p.Node, summary(ps.Now, *p.Data), name)
 	}
 }

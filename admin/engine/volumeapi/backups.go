@@ -227,6 +227,9 @@ func (a *API) resolveRestore(ctx context.Context, q restoration) (reply api.Volu
 	if !q.Together && q.As == "" && !b.Dump {
 		reply.Notes = append(reply.Notes, companionNotes(reply.Volume, b, others, q.Separately)...)
 	}
+	if err == nil && reply.Replaces {
+		reply.Notes = append(reply.Notes, lostHomeNotes(s, e.New, b, reply.Now)...)
+	}
 	for _, newer := range passedOver {
 		if newer.Flaw != "" {
 			reply.PassedOver = append(reply.PassedOver, repo.view(newer))
