@@ -2,6 +2,7 @@ package volumecheck
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -24,9 +25,11 @@ const (
 // failovers reports the loss in a recent failover of v, and a volume that would not fail over if its home were lost now.
 func failovers(f problems.Facts, v *api.Volume) (all []problems.Problem) {
 	if last := v.LastFailover; last != nil && !last.LostFrom.Equal(last.LostUntil) && f.Now.Sub(last.At) < failoverNotice {
-		all = append(all, problems.New(problems.VolumeFailedOver, v.Name, last.From, timestamp(last.LostFrom), timestamp(last.LostUntil)).
+		// The swarm cannot tell a dead home from a disconnected one, which accepts writes until its lease ends.
+		until := slices.MaxFunc([]time.Time{last.LostUntil, last.Fenced}, time.Time.Compare)
+		all = append(all, problems.New(problems.VolumeFailedOver, v.Name, last.From, timestamp(last.LostFrom), timestamp(until)).
 			WithPart(timestamp(last.At)).WithSince(last.At).
-			WithDetails(fmt.Sprintf("if %s was only disconnected, its tasks kept running until %s at the latest", last.From, timestamp(last.Fenced)),
+			WithDetails(fmt.Sprintf("%s was last heard from at %s, and accepted later writes only if it was disconnected and kept running", last.From, timestamp(last.LostUntil)),
 				"once that node is back, its data, which includes the missing writes, is kept as a local volume until you promote or discard it; the volume does not move back").
 			WithHint("skep volume ls --all"))
 	}

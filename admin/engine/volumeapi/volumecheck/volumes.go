@@ -73,7 +73,7 @@ func unusable(f problems.Facts, v *api.Volume) *problems.Problem {
 		offerOtherData(f, v, &p)
 	case down:
 		p = problems.New(problems.VolumeHomeDown, v.Name, v.Home)
-		p.Details = append(outlook(v), "nothing is lost if "+v.Home+" comes back")
+		p.Details = append(outlook(v), ifItReturns(f, v))
 		offerOtherData(f, v, &p)
 	case v.Doubt == object.DoubtBehind, v.Doubt == object.DoubtBackup:
 		p = problems.New(problems.VolumeBehind, v.Name, v.Home, v.Error).WithHint(wayBack(v))
@@ -100,6 +100,18 @@ func unusable(f problems.Facts, v *api.Volume) *problems.Problem {
 		p.Details = append(p.Details, "tasks waiting for the volume: "+strings.Join(v.Users, ", "))
 	}
 	return &p
+}
+
+// ifItReturns says what becomes of the data on a home that is down.
+func ifItReturns(f problems.Facts, v *api.Volume) string {
+	hasLeft := slices.ContainsFunc(f.Nodes, func(n swarm.Node) bool {
+		return n.ID == v.HomeID && object.NodeReasonOf(n.Status) == object.NodeLeft
+	})
+	// A node on the OS image also says that it leaves when it shuts down, but is in maintenance then.
+	if hasLeft && !v.Restarting {
+		return v.Home + " has left the swarm; the data is still on its disk, and is used again only if that machine joins again"
+	}
+	return "nothing is lost if " + v.Home + " comes back"
 }
 
 func promoteHint(v *api.Volume) string {

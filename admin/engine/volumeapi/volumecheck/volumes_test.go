@@ -166,3 +166,22 @@ func TestBackups_DoesNotDenyOlderOnesWhenTheLastIsLost(t *testing.T) {
 		t.Errorf("the details are %q", got)
 	}
 }
+
+func TestFind_AHomeThatHasLeftIsNotExpectedBack(t *testing.T) {
+	f := withVolume()
+	f.Volumes[0].HomeUp = false
+	f.Nodes[0].Status = swarm.NodeStatus{State: swarm.NodeStateDown, Message: string(object.NodeLeft)}
+	if got := fmt.Sprint(Problems(f, nil)); strings.Contains(got, "comes back") || !strings.Contains(got, "wrk1 has left the swarm") {
+		t.Error(got)
+	}
+}
+
+func TestFind_TheLossOfAFailoverLastsUntilTheLeaseHasEnded(t *testing.T) {
+	f := withVolume()
+	copied := problemstest.Now().Add(-time.Minute)
+	fenced := copied.Add(20 * time.Second)
+	f.Volumes[0].LastFailover = &api.Failover{At: f.Now, From: "wrk3", LostFrom: copied, LostUntil: copied.Add(time.Millisecond), Fenced: fenced}
+	if got := fmt.Sprint(Problems(f, nil)); !strings.Contains(got, "between "+timestamp(copied)+" and "+timestamp(fenced)) {
+		t.Error(got)
+	}
+}
