@@ -103,7 +103,7 @@ func (n *node) openAPI(ctx context.Context) (err error) {
 		return err
 	}
 	if n.machine.System != nil {
-		n.machine.System.SetNode(hostos.Node{Healthy: n.member.Membership.Healthy, ID: n.member.Membership.NodeID, Drain: n.workloads.Maintenance.Begin})
+		n.machine.System.SetNode(hostos.Node{Healthy: n.member.Membership.Healthy, ID: n.member.Membership.NodeID, Drain: n.workloads.Maintenance.DrainAndHandOver})
 	}
 	handler, err := n.openPool(n.api.Versioned(mux))
 	if err != nil {

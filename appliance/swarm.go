@@ -54,14 +54,16 @@ func (n *node) openMembership(context.Context) error {
 // membershipParts returns the callbacks through which the membership uses the rest of the node.
 func (n *node) membershipParts() membership.Parts {
 	return membership.Parts{
-		Executor:   executor{n.workloads.Tasks}, // runs the tasks that are assigned to this node
-		DataPlane:  n.network.Plane,             // sets up their networks
-		TunnelKey:  n.network.Tunnel.PublicKey,  // the WireGuard key that other nodes need
-		Rerouted:   n.network.Plane.Refresh,     // called when routes to other nodes may have changed
-		Leaving:    n.workloads.LeaveSwarm,      // disconnects standalone containers from swarm networks
-		Describe:   n.machine.Describe,          // the node's description, for the managers
-		Serve:      n.serveManagers,             // handles the managers' requests to this node
-		SendImages: n.images.SendImages,         // tells the leader which images this node has
+		Executor:   executor{n.workloads.Tasks},             // runs the tasks that are assigned to this node
+		DataPlane:  n.network.Plane,                         // sets up their networks
+		TunnelKey:  n.network.Tunnel.PublicKey,              // the WireGuard key that other nodes need
+		Rerouted:   n.network.Plane.Refresh,                 // called when routes to other nodes may have changed
+		Leaving:    n.workloads.LeaveSwarm,                  // disconnects standalone containers from swarm networks
+		HandOver:   n.workloads.Maintenance.HandOverToLeave, // sends the last writes to the standbys before the node leaves
+		StopTasks:  n.workloads.Tasks.StopAll,               // stops the remaining tasks after that
+		Describe:   n.machine.Describe,                      // the node's description, for the managers
+		Serve:      n.serveManagers,                         // handles the managers' requests to this node
+		SendImages: n.images.SendImages,                     // tells the leader which images this node has
 		// Gossip receives the swarm's members and the gossip keys whenever they change.
 		Gossip:    func(m membership.Gossip) { n.network.Gossip.Set(gossipAs(m)) },
 		VersionOf: func(node string) string { return n.network.Gossip.VersionOf(node) },

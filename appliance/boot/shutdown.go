@@ -38,9 +38,6 @@ type shutdownStep struct {
 
 // rebootOrPowerOff stops the node and all other processes, unmounts the disks, and reboots or powers off.
 func (m *machine) rebootOrPowerOff(a action) {
-	if err := initctl.NoteEnding(a == powerOff); err != nil {
-		m.shutdown.log("%s: %v", a, err)
-	}
 	m.shutdown.runSteps(a, []shutdownStep{
 		{name: "stop the node", timeout: initctl.LongestGrace + nodeTimeout + stepTimeout, run: m.stopNode},
 		{name: "stop all processes", timeout: stepTimeout, run: stopProcesses},

@@ -3,7 +3,9 @@ package hostos
 import (
 	"context"
 	"fmt"
+	"os"
 	"strings"
+	"sync"
 	"time"
 
 	"skep/appliance/wire/control"
@@ -12,8 +14,8 @@ import (
 	"skep/store/volumes"
 )
 
-// Before its machine ends, a node waits until the standby copies of its volumes have every write. Maintenance stops
-// the tasks, and the leader sends the last syncs (appliance/manager/volumes).
+// Before its machine ends, and before it leaves its swarm, a node waits until the standby copies of its volumes have
+// every write. Maintenance stops the tasks, and the leader sends the last syncs (appliance/manager/volumes).
 
 const (
 	// handOverTimeout limits the wait for the tasks to stop and for the syncs.
@@ -24,7 +26,8 @@ const (
 
 // MaintenanceVolumes has the swarm volumes whose home is this node.
 type MaintenanceVolumes interface {
-	BeginShutdown(powersOff bool)
+	BeginShutdown()
+	EndShutdown()
 	Shutdown() *volumes.Shutdown
 }
 
@@ -50,7 +53,43 @@ func (n *Maintenance) HandOver(ctx context.Context) {
 		return
 	}
 	if err := n.awaitLastSyncs(ctx); err != nil {
-		n.Logger.WarnContext(ctx, "shutting down before the latest writes to volumes were synced to their copies", "err", err)
+		n.Logger.WarnContext(ctx, "continuing although the latest writes to volumes were not synced to their copies", "err", err)
+	}
+}
+
+// DrainAndHandOver is for a node that is about to end its machine itself. It hands the volumes over during the drain, so
+// that a database does not stay down until all other tasks have moved.
+func (n *Maintenance) DrainAndHandOver(ctx context.Context) {
+	n.Volumes.BeginShutdown()
+	var handing sync.WaitGroup
+	defer handing.Wait()
+	handing.Go(func() { n.HandOver(ctx) })
+	n.Begin(ctx)
+}
+
+// HandOverToLeave hands the volumes over before the node leaves its swarm. Nothing can start to write to them until the
+// caller calls resume, which it must do whether or not the node has left.
+func (n *Maintenance) HandOverToLeave(ctx context.Context) (resume func()) {
+	n.Volumes.BeginShutdown()
+	// Users also force a node out of a swarm that has lost its managers, and should not have to wait for those.
+	if n.Swarm.Healthy(ctx) == nil {
+		n.HandOver(ctx)
+		n.callOff(context.WithoutCancel(ctx))
+	}
+	return n.Volumes.EndShutdown
+}
+
+// callOff ends the maintenance that this process has begun, if any. The swarm would otherwise expect the node back.
+func (n *Maintenance) callOff(ctx context.Context) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if !n.begun {
+		return
+	}
+	n.begun = false
+	_ = os.Remove(n.RebootMark) // it is in memory, so this fails only if it is gone
+	if _, err := askManagers(ctx, n.Swarm, "/maintenance", &maintenance{}, n.answerMaintenance); err != nil {
+		n.Logger.WarnContext(ctx, "could not end the node's maintenance", "err", err)
 	}
 }
 

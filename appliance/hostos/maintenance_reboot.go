@@ -60,18 +60,18 @@ func (s *Shutdown) Outlast(ctx context.Context) (context.Context, context.Cancel
 		limit := time.AfterFunc(handOverTimeout+time.Minute, cancel)
 		defer limit.Stop()
 		if !s.systemd {
-			powersOff, done := initctl.Ending()
+			done := initctl.Ending()
 			defer done()
-			s.leave(longer, powersOff)
-		} else if ends, powersOff := systemdEnds(longer); ends {
-			s.leave(longer, powersOff)
+			s.leave(longer)
+		} else if systemdEnds(longer) {
+			s.leave(longer)
 		}
 	})
 	return longer, func() { stop(); cancel() }
 }
 
 // leave does what a node owes to the swarm before its machine ends.
-func (s *Shutdown) leave(ctx context.Context, powersOff bool) {
+func (s *Shutdown) leave(ctx context.Context) {
 	announce, n := s.announcer.Load(), s.node.Load()
 	if announce == nil {
 		return
@@ -80,7 +80,7 @@ func (s *Shutdown) leave(ctx context.Context, powersOff bool) {
 		(*announce)(ctx, func() {}) // without keys no sync can be sent, so the volumes have to wait
 		return
 	}
-	n.Volumes.BeginShutdown(powersOff)
+	n.Volumes.BeginShutdown()
 	(*announce)(ctx, func() {
 		var handing sync.WaitGroup
 		defer handing.Wait()
@@ -95,17 +95,14 @@ func (s *Shutdown) leave(ctx context.Context, powersOff bool) {
 	})
 }
 
-// systemdEnds reports whether systemd is about to end the machine, and whether that stays off.
-func systemdEnds(ctx context.Context) (ends, powersOff bool) {
+// systemdEnds reports whether systemd is about to end the machine.
+func systemdEnds(ctx context.Context) bool {
 	// On a busy machine systemd answers late while it stops all services. Without the answer, tasks leave their volumes.
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
 	jobs, _ := exec.CommandContext(ctx, "systemctl", "list-jobs", "--no-legend", "--full").Output() // then there are none
-	has := func(targets ...string) bool {
-		return slices.ContainsFunc(strings.Fields(string(jobs)), func(unit string) bool { return slices.Contains(targets, unit) })
-	}
-	powersOff = has("poweroff.target", "halt.target")
-	return powersOff || has("reboot.target", "kexec.target", "soft-reboot.target"), powersOff
+	targets := []string{"poweroff.target", "halt.target", "reboot.target", "kexec.target", "soft-reboot.target"}
+	return slices.ContainsFunc(strings.Fields(string(jobs)), func(unit string) bool { return slices.Contains(targets, unit) })
 }
 
 // tasksHaveVolumes reports whether a task on this node mounts a volume, or writes to a directory of the node.

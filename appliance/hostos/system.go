@@ -55,7 +55,7 @@ type Node struct {
 	Healthy func(context.Context) error
 	// ID returns "" if the node is in no swarm.
 	ID func() string
-	// Drain moves the node's tasks to other nodes if possible.
+	// Drain moves the node's tasks to other nodes if possible, and hands its volumes over.
 	Drain func(context.Context)
 }
 

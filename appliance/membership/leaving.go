@@ -10,8 +10,8 @@ import (
 	"skep/store/errkind"
 )
 
-// Leave takes the node out of its swarm. It removes the tasks' containers and
-// all of the swarm's state.
+// Leave takes the node out of its swarm. It hands the volumes over, stops the tasks, and removes their containers and
+// all of the swarm's state. The volumes' data stays on the disk.
 func (m *Membership) Leave(ctx context.Context, force bool) error {
 	if a := m.trying.Load(); a != nil {
 		a.cancel(errLeft)
@@ -21,14 +21,18 @@ func (m *Membership) Leave(ctx context.Context, force bool) error {
 	if s == nil {
 		return errkind.Errorf(errdefs.ErrUnavailable, "This node is not part of a swarm")
 	}
-	if h := s.role.Load(); h != nil {
-		if !force {
-			return errkind.Errorf(errdefs.ErrUnavailable, "%s", h.LeaveWarning(ctx))
+	if h := s.role.Load(); h != nil && !force {
+		return errkind.Errorf(errdefs.ErrUnavailable, "%s", h.LeaveWarning(ctx))
+	}
+	// Without force, a node that has the data of a volume has been refused before it gets here.
+	if force && m.parts.HandOver != nil {
+		resume := m.parts.HandOver(ctx)
+		defer resume()
+		if ctx.Err() != nil {
+			return context.Cause(ctx) // the user has interrupted the last syncs, so the node stays
 		}
-		if h.DemoteBeforeLeaving(ctx) {
-			s.sendLeave(ctx)
-		}
-	} else {
+	}
+	if h := s.role.Load(); h == nil || h.DemoteBeforeLeaving(ctx) {
 		s.sendLeave(ctx)
 	}
 	s.finish(errLeft)
@@ -61,6 +65,11 @@ func (s *clusterSession) sendLeave(ctx context.Context) {
 // leave removes the swarm's tasks, networks and state from the node.
 func (m *Membership) leave(ctx context.Context) error {
 	m.cfg.Logger.InfoContext(ctx, "leaving the swarm")
+	if m.parts.StopTasks != nil {
+		if err := m.parts.StopTasks(ctx); err != nil {
+			m.cfg.Logger.WarnContext(ctx, "could not stop all tasks in order, so the rest are killed", "err", err)
+		}
+	}
 	if err := m.parts.Executor.Retain(ctx, nil); err != nil {
 		return fmt.Errorf("remove tasks: %w", err)
 	}

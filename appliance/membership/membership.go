@@ -61,6 +61,10 @@ type Parts struct {
 	Rerouted func()
 	// Leaving disconnects standalone containers before the swarm's networks are removed. It may be nil.
 	Leaving func(context.Context)
+	// HandOver saves what it can of the node's volumes before the node leaves. Nothing writes to them until resume.
+	HandOver func(context.Context) (resume func())
+	// StopTasks stops the tasks of a node that has left, and gives them time to save their data.
+	StopTasks func(context.Context) error
 	// Describe describes the machine to the swarm.
 	Describe func(swarm.TLSInfo) swarm.NodeDescription
 	// Serve answers what managers request from this node over one connection, which

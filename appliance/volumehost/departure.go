@@ -25,6 +25,6 @@ func CheckDeparture(held []volumes.Held, node string) error {
 	slices.Sort(names)
 	return errkind.Errorf(errdefs.ErrFailedPrecondition,
 		"this node has the latest data of these volumes: %s. On a manager, run 'skep node update --availability drain %s', and wait until "+
-			"'skep volume ls' shows them on other nodes. Use --force to leave without that: the data stays on this machine, but the swarm loses it",
+			"'skep volume ls' shows them on other nodes. Use --force to leave without that: standby copies get the last writes if a manager can be reached, and the data also stays on this machine",
 		strings.Join(names, ", "), node)
 }

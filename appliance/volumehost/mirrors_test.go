@@ -93,7 +93,7 @@ func shutDownWithoutRoom(t *testing.T, syncHasFailed bool) {
 			t.Errorf("a sync under a running task: %v", err)
 		}
 	}
-	a.host.BeginShutdown(true)
+	a.host.BeginShutdown()
 	stopped := a.host.Shutdown().Stopped[at(1).ID]
 	sent, err := c.Copy(ctx, standby, nil)
 	must(t, err, c.Activate(ctx, "b", at(2), volumerpc.Source{Origin: object.OriginCopy}))

@@ -59,7 +59,7 @@ func TestSetAside_KeepsAFormerHomeOnlyIfItMayHaveChangedAfterItsLastSync(t *test
 			}
 			copy(mapped, "final")
 			must(t, a.leases.Replace("id1", "", &lease.Terms{Key: make([]byte, 32)}))
-			a.host.BeginShutdown(false)
+			a.host.BeginShutdown()
 			_, err = client.Copy(ctx, syncRequest(1, "a", "b", volumerpc.Instant), nil)
 			must(t, err, client.Activate(ctx, "b", at(2), volumerpc.Source{Origin: object.OriginCopy}))
 			c.after(t, a, mapped)

@@ -8,20 +8,34 @@ import (
 	rules "skep/store/volumes"
 )
 
-// shutdown is what a host remembers while its machine ends.
+// shutdown is what a host remembers while its machine ends, or its node leaves the swarm.
 type shutdown struct {
-	powersOff bool
+	// begun counts the calls of BeginShutdown that were not undone. It is guarded by [leases.leasing].
+	begun int
 
 	mu sync.Mutex
 	// stopped has the entries of [rules.Shutdown.Stopped] that are not 0. They never change.
 	stopped map[string]int64
 }
 
-// BeginShutdown notes that the machine is ending in order. Only the first call counts.
-func (l *leases) BeginShutdown(powersOff bool) {
+// BeginShutdown notes that the machine is ending in order, or that the node leaves its swarm.
+func (l *leases) BeginShutdown() {
 	l.leasing.Lock()
 	defer l.leasing.Unlock()
-	l.shutdown.CompareAndSwap(nil, &shutdown{powersOff: powersOff, stopped: map[string]int64{}})
+	l.shutdown.CompareAndSwap(nil, &shutdown{stopped: map[string]int64{}})
+	l.shutdown.Load().begun++
+}
+
+// EndShutdown undoes one BeginShutdown, for a machine that keeps running after its node has left the swarm, or has failed
+// to. A lease in which the shutdown was announced is replaced by the leader.
+func (l *leases) EndShutdown() {
+	l.leasing.Lock()
+	defer l.leasing.Unlock()
+	s := l.shutdown.Load()
+	s.begun--
+	if s.begun == 0 { // otherwise the machine has begun to shut down meanwhile
+		l.shutdown.Store(nil)
+	}
 }
 
 // ShutsDown reports whether the machine is ending. Nothing may then begin to write to a swarm volume.
@@ -36,7 +50,7 @@ func (l *leases) Shutdown() *rules.Shutdown {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	out := &rules.Shutdown{PowersOff: s.powersOff, Stopped: map[string]int64{}}
+	out := &rules.Shutdown{PowersOff: true, Stopped: map[string]int64{}}
 	for _, home := range l.volumes.Held() {
 		written, standalone := l.writersOf(home.Name)
 		// A standalone container is stopped only after the node's process, so no sync can follow its last write.

@@ -29,6 +29,7 @@ func felt() []feltFigure {
 		{"A task runs again after its machine is lost", "worker lost |", "From the power cut"},
 		{"Changes are accepted again after the leader is lost", "leader lost, median |", "The median of ten power cuts"},
 		{"A floating address answers again", "floating address, holder lost |", "The longest of three power cuts of its holder"},
+		{"A database pauses when its node reboots", "pause of a reboot |", "PostgreSQL under pgbench, with a standby and `failover: auto`"},
 		{"A database fails over", "failover |", "From the power cut of PostgreSQL's home to its next commit"},
 		{"The same after its disk has died", "failover from a dead disk |", "PostgreSQL with 5 GB; the machine runs on"},
 		{"A database is frozen for a copy", "longest freeze of a database |", "The longest of 30 syncs: 5 GB on ext4, 50 random updates a second, 1 GiB of memory, a disk of 125 MiB/s"},

@@ -77,6 +77,7 @@ func single() []benchmark {
 		{"appliance/e2e/volumetest", "^BenchmarkVolumePause$/^10GB$", "1x"},
 		{"appliance/e2e/volumetest", "^BenchmarkVolume(Failover|Commits|Space)$", "1x"},
 		{"appliance/e2e/volumetest", "^BenchmarkVolumeBackupSpace$", "1x"},
+		{"appliance/e2e/volumetest", "^BenchmarkVolumeReboot$", "1x"},
 		{"appliance/e2e/volumetest", "^BenchmarkVolumeMemory$", "1x"},
 		{"appliance/e2e/volumetest", "^BenchmarkVolumeDatabase$", "1x"},
 		{"appliance/e2e/historytest", "^BenchmarkHistory(Recording|Series)$", "1x"},

@@ -40,6 +40,14 @@ func ofVolumes() []metric {
 			value: "VolumeFailover leader-s", unit: "s", figure: atMost(60),
 		},
 		{
+			name: "pause of a reboot", method: "the longest time without a commit when that PostgreSQL's home reboots, with `failover: auto`",
+			value: "VolumeReboot follower-s", unit: "s", figure: atMost(5),
+		},
+		{
+			name: "pause of the leader's reboot", method: "the same, if the home was the leader",
+			value: "VolumeReboot leader-s", unit: "s", figure: atMost(5),
+		},
+		{
 			name: "disk at rest", method: "all that a PostgreSQL with `copies: 2` takes on three nodes with ext4",
 			value: "VolumeSpace rest-x", unit: "times its size",
 		},

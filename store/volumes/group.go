@@ -18,7 +18,7 @@ type Protection struct {
 	// Failover lets a standby take over by itself, if that loses at most MaxLoss of writes.
 	Failover bool
 	MaxLoss  time.Duration
-	// FailoverAfter is how long to wait for the home first, or 0: see [FailoverWait].
+	// FailoverAfter is how long to wait for the home first, or 0.
 	FailoverAfter time.Duration
 }
 

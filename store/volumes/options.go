@@ -41,7 +41,7 @@ type Options struct {
 	// was last heard.
 	Failover bool
 	MaxLoss  time.Duration
-	// FailoverAfter is how long to wait for the home first, or 0: see [FailoverWait].
+	// FailoverAfter is how long to wait for the home first, or 0.
 	FailoverAfter time.Duration
 	// MayShrink allows the volume to become empty without a report, and tasks to start on an emptied home.
 	MayShrink bool

@@ -7,25 +7,24 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/store"
-	"skep/store/labelspec"
 	"skep/store/object"
 )
 
-// A home whose machine ends in order hands its volumes over: their tasks stop, and each standby gets a last sync. The
-// leader does that, and the home waits for it. This file has what both must agree on.
+// A home that shuts down or leaves the swarm hands its volumes over: their tasks stop, each standby gets a last sync,
+// and the volumes with automatic failover move to a standby. The leader does that, and the home waits for it. This file
+// has what both must agree on.
 
 const (
-	// rebootWait is how long a home that has handed its volumes over is expected back, unless an option says otherwise.
-	rebootWait = 5 * time.Minute
 	// lastSyncTries is for how long a last sync may fail before the machine ends without it.
 	lastSyncTries = 15 * time.Second
-	// moveWait is how long after the last sync a machine waits for the move to begin. An election may come first.
+	// moveWait is how long after the last sync a machine waits for the move to begin, because an election may come first.
+	// It waits as long again for the tasks to start after the move.
 	moveWait = 15 * time.Second
 )
 
 // Shutdown is what a node says while its machine ends. It is sent between nodes.
 type Shutdown struct {
-	// PowersOff is false for a reboot.
+	// PowersOff is always set. A leader of 1.2.0 moves no volume without it.
 	PowersOff bool
 	// Stopped has the node's homes by their volumes' IDs: since when nothing can write to each, by the node's clock in
 	// Unix nanoseconds, or 0 while its tasks still run.
@@ -37,22 +36,44 @@ func (d *Shutdown) Lacks(v *object.Volume, c *object.VolumeCopy) bool {
 	return c == nil || d.Stopped[v.ID] == 0 || c.Taken < d.Stopped[v.ID]
 }
 
-// Moves reports whether v is to move to a standby after the last sync: it would fail over without waiting for its home.
-// A move needs no lease.
-func (d *Shutdown) Moves(u *Usage, v *object.Volume) bool {
+// MovesBeforeShutdown reports whether v leaves a home that shuts down or is in maintenance. It does if it would fail
+// over without waiting for that home. A move needs no lease.
+func MovesBeforeShutdown(u *Usage, v *object.Volume) bool {
 	p := u.Protection(v)
-	return d.PowersOff && p.Failover && p.FailoverAfter == 0
+	return p.Failover && p.FailoverAfter == 0
 }
 
 // Pending returns the names of the volumes that a node has yet to hand over, and can.
 func (d *Shutdown) Pending(s *store.Snapshot, node string, now time.Time) (names []string) {
 	usage := NewUsage(s)
 	for v := range s.Volumes.All() {
-		if v.Home == node && d.awaits(s, usage, v, now) {
+		isStillHere := v.Home == node && d.awaits(s, usage, v, now)
+		if isStillHere || startsElsewhere(s, usage, v, node, now) {
 			names = append(names, v.Name)
 		}
 	}
 	return names
+}
+
+// startsElsewhere reports whether v has just moved away from a node, and its tasks do not run yet. They would start much
+// later if the node went down now: it may be the leader, and a new home is not confirmed while the state of the former
+// one is unknown.
+func startsElsewhere(s *store.Snapshot, usage *Usage, v *object.Volume, node string, now time.Time) bool {
+	former := CopyOn(v, node)
+	justLeft := former != nil && former.Epoch+1 == v.Epoch && now.Sub(time.Unix(0, former.Tried)).Abs() < moveWait
+	if !justLeft {
+		return false
+	}
+	for _, user := range usage.Users(v) {
+		for t := range s.Tasks.By(store.ByService, user.Service.ID) {
+			isWanted := !object.Ended(t.DesiredState) && !object.Ended(t.Status.State)
+			mounts := slices.ContainsFunc(UsesOf(s, t), func(u Use) bool { return u.Name == v.Name })
+			if isWanted && mounts && t.Status.State != swarm.TaskStateRunning {
+				return true
+			}
+		}
+	}
+	return v.Origin != ""
 }
 
 func (d *Shutdown) awaits(s *store.Snapshot, usage *Usage, v *object.Volume, now time.Time) bool {
@@ -76,7 +97,7 @@ func (d *Shutdown) awaits(s *store.Snapshot, usage *Usage, v *object.Volume, now
 			return m.Home != "" && (!d.covers(m) || d.Lacks(m, CopyOn(m, c.Node)))
 		})
 		leased := v.Lease != nil && v.Lease.Held && v.Lease.Standby == c.Node
-		mayMove := d.Moves(usage, v) && now.Sub(time.Unix(0, c.Tried)) < moveWait
+		mayMove := MovesBeforeShutdown(usage, v) && now.Sub(time.Unix(0, c.Tried)) < moveWait
 		leaseLags := leased && v.Lease.Behind
 		hasLastStep := mayMove || leaseLags
 		return !incomplete && hasLastStep
@@ -107,15 +128,4 @@ func HandsOver(s *store.Snapshot, node string) bool {
 		}
 	}
 	return false
-}
-
-// FailoverWait returns how long v waits for a home that is lost, before it fails over.
-func FailoverWait(s *store.Snapshot, u *Usage, v *object.Volume) time.Duration {
-	wait := u.Protection(v).FailoverAfter
-	if home, ok := s.Nodes.Get(v.Home); ok && wait == 0 {
-		if _, restarts := home.Spec.Labels[labelspec.Maintenance]; restarts {
-			return rebootWait
-		}
-	}
-	return wait
 }

@@ -18,7 +18,7 @@ func failoverStatus(s *store.Snapshot, usage *volumes.Usage, v *object.Volume) *
 	if !p.Failover {
 		return nil
 	}
-	out := &api.FailoverStatus{NotReady: v.NoFailover, MaxLoss: p.MaxLoss, After: volumes.FailoverWait(s, usage, v)}
+	out := &api.FailoverStatus{NotReady: v.NoFailover, MaxLoss: p.MaxLoss, After: p.FailoverAfter}
 	if out.NotReady != "" {
 		out.NotReadySince = instant(v.NoFailoverSince)
 		// Only its home can begin a lease, so the reason stays although it may be over.

@@ -192,16 +192,56 @@ func BenchmarkVolumeFailover(b *testing.B) {
 	w := newStanding(b)
 	w.stopLoad = w.db.load()
 	for _, metric := range []string{"leader-s", "follower-s"} {
-		var to string
-		for line := range strings.Lines(w.docker().Run("node", "ls", "--format", "{{.Hostname}} {{.ManagerStatus}}")) {
-			if name, status, _ := strings.Cut(strings.TrimSpace(line), " "); (status == "Leader") == (metric == "leader-s") {
-				to = name
-			}
-		}
-		w.ready()
-		w.skep().Run("volume", "move", pg, to)
+		w.moveToManager(metric == "leader-s")
 		b.ReportMetric(w.cutPower().Seconds(), metric)
 	}
+}
+
+// BenchmarkVolumeReboot reboots a home that is the leader, and one that is not.
+func BenchmarkVolumeReboot(b *testing.B) {
+	r := newRig(b)
+	r.Systemd = true
+	w := newStandingOn(r)
+	w.stopLoad = w.db.load()
+	for _, metric := range []string{"leader-s", "follower-s"} {
+		w.moveToManager(metric == "leader-s")
+		b.ReportMetric(w.pauseOfReboot().Seconds(), metric)
+	}
+}
+
+// moveToManager moves the volume to the leader, or to another manager.
+func (w standing) moveToManager(leader bool) {
+	w.tb.Helper()
+	var to string
+	for line := range strings.Lines(w.docker().Run("node", "ls", "--format", "{{.Hostname}} {{.ManagerStatus}}")) {
+		if name, status, _ := strings.Cut(strings.TrimSpace(line), " "); (status == "Leader") == leader {
+			to = name
+		}
+	}
+	w.ready()
+	w.skep().Run("volume", "move", pg, to)
+}
+
+// pauseOfReboot returns the longest time for which no write was acknowledged. The machine stays off until the database
+// responds again, so the result does not depend on how fast it boots.
+func (w standing) pauseOfReboot() time.Duration {
+	w.tb.Helper()
+	home := w.node(w.ready().Home)
+	others := slices.DeleteFunc(w.managers(), func(n *nodetest.Node) bool { return n == home })
+	w.manager = others[0]
+	w.stopLoad()
+	w.db.connect(others...)
+	w.stopLoad = w.db.load()
+	began := time.Now()
+	w.db.awaitMore(w.tb)
+	home.ShutDown(w.tb, "reboot")
+	w.db.awaitMore(w.tb)
+	pause := longestGap(w.db.times(began))
+	w.db.verify(loss{})
+	w.manager.AwaitNamed(w.tb, home.Name)
+	home.Start(w.tb)
+	w.manager.AwaitWell(w.tb)
+	return pause
 }
 
 // BenchmarkVolumeCommits runs pgbench with a sync every 10 s and without copies, in turns.

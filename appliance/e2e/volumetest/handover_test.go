@@ -117,17 +117,26 @@ func (b *notebook) hang() {
 	b.tb.Cleanup(func() { must(b.tb, exec.Command("fsfreeze", "--unfreeze", disk).Run()) })
 }
 
-func TestHandOver_ALeaderThatPowersOffMovesItsVolume(t *testing.T) {
+func TestHandOver_ALeaderThatRebootsMovesItsVolume(t *testing.T) {
 	b := newNotebook(t, "mgr1", "-o", "failover=auto")
 	b.first.CLI(t, b.Docker).Run("run", "-d", "--init", "-v", "notes:/d:ro", "127.0.0.1:1/notes", "sleep", "1d") // is no obstacle
 	b.write("last")
-	b.first.ShutDown(t, "poweroff")
+	b.first.ShutDown(t, "reboot")
 	if v := b.awaitOtherHome(); v.LastFailover != nil {
 		t.Errorf("it has failed over: %+v", v.LastFailover)
 	}
 	b.manager.AwaitNamed(t, "mgr1")
 	b.first.Start(t)
 	b.manager.AwaitWell(t)
+}
+
+func TestHandOver_AManagerThatIsForcedToLeaveMovesItsVolume(t *testing.T) {
+	b := newNotebook(t, "mgr1", "-o", "failover=auto")
+	b.write("last")
+	b.first.CLI(t, b.Docker).Run("swarm", "leave", "--force")
+	if v := b.awaitOtherHome(); v.LastFailover != nil {
+		t.Errorf("it has failed over: %+v", v.LastFailover)
+	}
 }
 
 func TestHandOver_ADrainThatStillCopiesIsNoObstacle(t *testing.T) {

@@ -187,7 +187,7 @@ func (l *loss) strandedVolume(t *object.Task) string {
 		case now.Home != v.Home:
 		case l.held[v.ID] != "":
 			return "volume " + v.Name + " cannot fail over: " + l.held[v.ID]
-		case v.Vacant != 0 && len(l.volumesHere(t)) > 1: // another volume holds it back
+		case v.Vacant > 0 && len(l.volumesHere(t)) > 1: // another volume holds it back
 		case l.newestCopy(v) != nil:
 			return "it needs 'skep volume promote " + v.Name + "'"
 		default:
@@ -201,7 +201,7 @@ func (l *loss) strandedVolume(t *object.Task) string {
 func (l *loss) caveats(t *object.Task, node string) (all []string) {
 	if here := l.volumesHere(t); len(here) > 0 && here[0].Lease != nil {
 		text := "volume " + here[0].Name + " fails over"
-		if wait := volumes.FailoverWait(l.State, volumes.NewUsage(l.State), here[0]); wait > 0 {
+		if wait := volumes.NewUsage(l.State).Protection(here[0]).FailoverAfter; wait > 0 {
 			text += " after " + wait.String()
 		}
 		all = append(all, text)

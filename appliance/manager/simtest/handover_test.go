@@ -33,13 +33,11 @@ func TestHandOver(t *testing.T) {
 		after time.Duration
 		want  string
 	}{
-		"poweroff":                  {func(s *swarmed, home int) { s.handOver(home, true) }, 30 * time.Second, elsewhere},
-		"reboot":                    {func(s *swarmed, home int) { s.handOver(home, false) }, 4 * time.Minute, waits},
-		"reboot without a return":   {func(s *swarmed, home int) { s.handOver(home, false) }, 6 * time.Minute, elsewhere},
+		"shutdown":                  {(*swarmed).handOver, 0, elsewhere},
 		"all other machines reboot": {func(s *swarmed, home int) { s.shutDownUnasked(others(s, home)...) }, time.Minute, untouched},
-		"poweroff with a move that fails at first": {func(s *swarmed, home int) {
+		"shutdown with a move that fails at first": {func(s *swarmed, home int) {
 			s.storage.busyUntil.Store(time.Now().Add(15 * time.Second).UnixNano())
-			s.handOver(home, true)
+			s.handOver(home)
 		}, 30 * time.Second, elsewhere},
 		"shutdown without a leader": {func(s *swarmed, home int) {
 			for i := range s.workers {
@@ -132,9 +130,9 @@ func (s *swarmed) shutDownUnasked(machines ...int) {
 }
 
 // handOver ends the machine of a home as its node does.
-func (s *swarmed) handOver(i int, powersOff bool) {
+func (s *swarmed) handOver(i int) {
 	m := s.leases.machines[i]
-	m.shutdown.Store(&volumes.Shutdown{PowersOff: powersOff})
+	m.shutdown.Store(new(volumes.Shutdown))
 	_, _ = m.dir.NoteShutdown()
 	s.maintain(i, map[string]string{labelspec.Maintenance: "active"}, swarm.NodeAvailabilityDrain)
 	await := func(what string, done func() bool) {
@@ -146,7 +144,7 @@ func (s *swarmed) handOver(i int, powersOff bool) {
 		s.trace.Violate("not in time: %s", what)
 	}
 	await("the task stops", func() bool { return len(m.running()) == 0 })
-	d := &volumes.Shutdown{PowersOff: powersOff, Stopped: map[string]int64{}}
+	d := &volumes.Shutdown{Stopped: map[string]int64{}}
 	for _, id := range m.dir.Volumes() {
 		d.Stopped[id] = time.Now().UnixNano()
 		_ = m.dir.NoteStopped(id, d.Stopped[id])

@@ -28,16 +28,18 @@ const (
 	keepMoveError = time.Hour
 )
 
-// drained reports whether a user wants a node emptied. A node that is drained only for a reboot keeps its volumes.
+// drained reports whether a user wants a node emptied. That is not so if it is drained only for a reboot.
 func (e *evidence) drained(node string) bool {
 	n, ok := e.snap.Nodes.Get(node)
 	return ok && n.Spec.Availability == swarm.NodeAvailabilityDrain && !homes.Restarting(n)
 }
 
-// drain starts to move a volume off a drained node, together with the other volumes of its group. If the node is not
-// drained, it clears the history of failed moves.
+// drain starts to move a volume off a drained node, together with the other volumes of its group. If the volume may
+// stay, it clears the history of failed moves.
 func (mv *mover) drain(v *object.Volume) {
-	if !mv.drained(v.Home) {
+	// A shutdown moves the volume itself, after its final sync (handOver).
+	leavesNow := mv.leavesForMaintenance(v) && mv.inMaintenanceWithoutShutdown(v.Home)
+	if !mv.drained(v.Home) && !leavesNow {
 		if atRest := v.Move == nil && v.Left == ""; atRest {
 			v.MoveFailures = 0 // a user who drains the node again has probably fixed something, and should not wait
 		}

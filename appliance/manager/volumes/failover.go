@@ -91,7 +91,7 @@ func (fp *failoverPlanner) planFailover(group []*object.Volume) (due *failoverPl
 	} else if leased {
 		return nil, fp.whyLeaseAlive(first)
 	}
-	if lostFor < rules.FailoverWait(fp.snap, fp.usage, first) {
+	if lostFor < fp.usage.Protection(first).FailoverAfter {
 		return nil, ""
 	}
 	due = &failoverPlan{lossless: fp.mustBeLossless(first), dismiss: leased}

@@ -126,7 +126,7 @@ func TestUpdateLease_KeepsALeaseOnlyWhileAFailoverIsPossible(t *testing.T) {
 	awayAfterLastSync := func(l *leased) {
 		l.nodes["b"].Status.State = swarm.NodeStateDisconnected
 		l.home.Notice = lease.Notice{Shutdown: true, Stopped: 1}
-		l.shutdown = &rules.Shutdown{PowersOff: true, Stopped: map[string]int64{"id": 1}}
+		l.shutdown = &rules.Shutdown{Stopped: map[string]int64{"id": 1}}
 	}
 	down := func(node string) func(*leased) {
 		return func(l *leased) { l.nodes[node].Status.State = swarm.NodeStateDown }
@@ -136,9 +136,9 @@ func TestUpdateLease_KeepsALeaseOnlyWhileAFailoverIsPossible(t *testing.T) {
 		want   string
 	}{
 		"the standby is away just after the last sync": {awayAfterLastSync, "first is held: its standby b is not up"},
-		"a power-off moves it without a lease": {func(l *leased) {
+		"a shutdown moves it without a lease": {func(l *leased) {
 			l.v.Lease, l.home = nil, lease.State{}
-			l.shutdown = &rules.Shutdown{PowersOff: true, Stopped: map[string]int64{"id": 1}}
+			l.shutdown = &rules.Shutdown{Stopped: map[string]int64{"id": 1}}
 		}, "no lease: volume pg is changing its home"},
 		"all is well":       {func(*leased) {}, "first is held: ready"},
 		"two managers":      {func(l *leased) { l.nodes["c"].ManagerStatus = nil }, "first ends: the swarm has fewer than three"},
@@ -227,9 +227,9 @@ func TestVerdict_FollowsWhatTheHomeHasSaid(t *testing.T) {
 	}{
 		"no leader has heard of the shutdown": {toStandby: lease.Notice{Shutdown: true}, down: time.Hour, want: lacks},
 		"the last sync has not arrived":       {toBoth: lease.Notice{Shutdown: true, Stopped: copied + 1}, down: time.Hour, maintenance: true, want: lacks},
-		"a reboot is waited for":              {toBoth: lease.Notice{Shutdown: true, Stopped: copied}, down: 4 * time.Minute, maintenance: true, want: "ready"},
-		"but not for ever":                    {toStandby: lease.Notice{Shutdown: true, Stopped: copied}, down: 5 * time.Minute, maintenance: true, want: "fails over"},
-		"the option shortens that":            {toBoth: lease.Notice{Shutdown: true, Stopped: copied}, down: time.Minute, maintenance: true, after: "1m", want: "fails over"},
+		"a reboot is not waited for":          {toStandby: lease.Notice{Shutdown: true, Stopped: copied}, down: lease.Wait, maintenance: true, want: "fails over"},
+		"unless the option says so":           {toBoth: lease.Notice{Shutdown: true, Stopped: copied}, down: time.Minute, maintenance: true, after: "2m", want: "ready"},
+		"but not for ever":                    {toBoth: lease.Notice{Shutdown: true, Stopped: copied}, down: time.Minute, maintenance: true, after: "1m", want: "fails over"},
 		"the option delays a failover":        {down: time.Minute, after: "2m", want: "ready"},
 		"the option does not cut the lease":   {down: 20 * time.Second, after: "1s", want: "ready"},
 		"a failed disk":                       {toBoth: lease.Notice{DiskFailed: ago(5 * time.Second)}, want: "is dismissed"},

@@ -127,11 +127,11 @@ func (mv *mover) moveObstacle(v *object.Volume) (why string, silently bool) {
 		return mv.name(m.To) + " is not connected", false // the tasks are stopped, and must not wait for it
 	case rules.Halted(v):
 		return "", false // the tasks are stopped, and finishing the move is the quickest way to restart them
-	case shutdown != nil && (sending || shutdown.Moves(mv.usage, v)):
+	case shutdown != nil && (sending || rules.MovesBeforeShutdown(mv.usage, v)):
 		return mv.name(v.Home) + " is shutting down", m.Drain // the final sync and the handover of the shutdown come first
 	case m.Back != "":
 		return "", false
-	case m.Drain && !mv.drained(v.Home):
+	case m.Drain && !mv.drained(v.Home) && !mv.leavesForMaintenance(v):
 		return "the drain has ended", true
 	case mv.drained(m.To):
 		return mv.name(m.To) + " is drained", m.Drain

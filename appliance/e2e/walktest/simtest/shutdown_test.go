@@ -9,9 +9,9 @@ import (
 	"skep/store"
 )
 
-func (w *world) ShutDown(name, target string) {
+func (w *world) ShutDown(name, _ string) {
 	p := w.machines[name].running()
-	p.host.BeginShutdown(target == "poweroff")
+	p.host.BeginShutdown()
 	p.maintenance.HandOver(p.ctx)
 	w.Kill(name)
 	for _, c := range p.all() {
