@@ -35,7 +35,9 @@ type Volume struct {
 	// Origin is empty once the home has confirmed that it has the data.
 	Origin      object.VolumeOrigin
 	Size, Files int64
-	Options     map[string]string
+	// Vacant is set if the volume had no data when its home last reported, other than what a deploy has uploaded.
+	Vacant  bool `json:",omitzero"`
+	Options map[string]string
 	// Users are the names of services, with the slot if each has its own volume.
 	Users  []string
 	Copies []VolumeCopy

@@ -34,7 +34,7 @@ type Volume struct {
 	// Size is the space that the data took in bytes, and Files their number, when last measured.
 	Size, Files int64
 	// Vacant is set while the volume's tasks run and keep no data in it. It is when that was last
-	// seen, rounded down to some minutes.
+	// seen, rounded down to some minutes, or else [VacantSoFar].
 	Vacant int64 `cbor:",omitempty"`
 
 	// Move is the move or restore that is under way, or nil.
@@ -76,6 +76,10 @@ type Volume struct {
 	// FailedOver is the last failover, or nil.
 	FailedOver *Failover `cbor:",omitempty"`
 }
+
+// VacantSoFar is the value of [Volume.Vacant] if the home has no data, but may be about to get some: its tasks have only
+// just started, or a user has asked for copies or backups. Such a volume starts empty only as part of a user's restore.
+const VacantSoFar = -1
 
 // VolumeLease is one term of the lease under which a volume's home runs its tasks (net/lease). It ends
 // with the epoch.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"net/http"
 	"slices"
 	"strings"
 	"time"
@@ -21,7 +22,8 @@ import (
 
 // skep restore --volumes restores each volume from its backup, without asking. That must not replace data which has
 // survived on a node and is newer. So the command first waits for the nodes to reconnect, and restores a volume only
-// if neither its home (the node that had its data) nor any other node still has it.
+// if neither its home (the node that had its data) nor any other node still has it. A volume that had no data needs no
+// backup (refill.go).
 //
 // In a rehearsal, the swarm is restored on one separate node as a test, so there is no surviving data to wait for.
 
@@ -41,9 +43,26 @@ func RestoreAll(ctx context.Context, docker command.Cli, s backup.Summary) (outc
 	c := commands{docker: docker}
 	began := time.Now()
 	hadOtherManagers := slices.ContainsFunc(s.Managers, func(m backup.Manager) bool { return m.ID != s.Restored.ID })
-	if !s.Rehearsal && len(s.Volumes) > 0 && hadOtherManagers {
+	if !s.Rehearsal && len(s.Volumes)+len(s.Unprotected) > 0 && hadOtherManagers {
 		c.say("Waiting %v for the other former managers, which may have newer data. To bring one back, make it leave the swarm and join again.", formerWait)
 		_ = pace.Pause(ctx, formerWait) // the requests that follow fail with ctx
+	}
+	// These are looked at first, because the leader refills some as soon as the rest of their group is restored.
+	var unprotected []backup.Outcome
+	lost := map[string]api.Volume{}
+	for _, name := range s.Unprotected {
+		o := withoutBackups(name)
+		switch v, err := c.settled(ctx, name, began); {
+		case err != nil:
+		case hasData(v):
+			o.Back = true
+			o.Detail = v.Home + " still has its data"
+		case v.Vacant:
+			lost[name] = v
+		default:
+			o.Command = "skep volume promote " + name
+		}
+		unprotected = append(unprotected, o)
 	}
 	backups := map[string]string{}
 	for _, name := range s.Volumes {
@@ -52,13 +71,36 @@ func RestoreAll(ctx context.Context, docker command.Cli, s backup.Summary) (outc
 	for _, name := range s.Volumes {
 		o, err := c.bringBack(ctx, name, s.Rehearsal, began, backups)
 		if err != nil {
-			o = backup.Outcome{Failed: true, Detail: strings.TrimPrefix(err.Error(), "Error response from daemon: "), Command: "skep volume restore " + name}
+			o = backup.Outcome{Detail: reasonOf(err), Command: "skep volume restore " + name}
 		}
 		o.Kind = "volume"
 		o.Name = name
+		o.Failed = !o.Back
 		outcomes = append(outcomes, o)
+		// After any other error, the target may have a backup with data.
+		needsNoBackup := err == nil || apiclient.HasStatus(err, http.StatusNotFound)
+		var v api.Volume
+		if o.Failed && needsNoBackup && c.get(ctx, path(name, ""), &v) == nil && v.Vacant {
+			lost[name] = v
+		}
+	}
+	outcomes = append(outcomes, unprotected...)
+	for i, o := range outcomes {
+		if v, ok := lost[o.Name]; ok {
+			outcomes[i] = c.refill(ctx, v, lost)
+		}
 	}
 	return outcomes
+}
+
+func hasData(v api.Volume) bool { return v.HomeUp && v.Error == "" }
+
+func reasonOf(err error) string {
+	return strings.TrimPrefix(err.Error(), "Error response from daemon: ")
+}
+
+func withoutBackups(name string) backup.Outcome {
+	return backup.Outcome{Kind: "volume", Name: name, Detail: "it has no backups; its data can only come from its home node or a standby copy"}
 }
 
 // bringBack restores one volume from its backup, unless a node still has data that may be newer. It records the
@@ -69,7 +111,7 @@ func (c commands) bringBack(ctx context.Context, name string, rehearsal bool, be
 		switch standby := v.Newest(); {
 		case err != nil:
 			return backup.Outcome{}, err
-		case v.HomeUp && v.Error == "":
+		case hasData(v):
 			return backup.Outcome{Back: true, Detail: v.Home + " still has its data, so no backup was restored"}, nil
 		case standby != nil:
 			return backup.Outcome{

@@ -112,3 +112,12 @@ func TestRestoreAll_NamesTheNewerBackupThatItPassedOver(t *testing.T) {
 		t.Errorf("got %+v", got)
 	}
 }
+
+func TestListSwarmBackups_FailsIfAServiceIsNotBack(t *testing.T) {
+	for running, wantError := range map[uint64]bool{1: true, 2: false} {
+		db := swarm.Service{ServiceStatus: &swarm.ServiceStatus{RunningTasks: running, DesiredTasks: 2}}
+		if err := ListSwarmBackups(io.Discard, serviceOutcomes([]swarm.Service{db}, nil), false); (err != nil) != wantError {
+			t.Errorf("with %d of 2 tasks: got %v", running, err)
+		}
+	}
+}

@@ -17,7 +17,7 @@ import (
 
 // FinishRestore is the end of skep restore, after a node has restored the swarm's state. If volumes is set, it
 // restores the volumes and waits for the services. Otherwise it does neither, since tasks may be waiting for their
-// data. It then prints what came back and what did not, and fails if something in the backups could not be restored.
+// data. It then prints what came back and what did not, and fails if a service or something in the backups is not back.
 func FinishRestore(ctx context.Context, docker command.Cli, s backup.Summary, volumes bool) error {
 	if volumes {
 		awaitLeader(ctx, docker, s.Restored.ID)
@@ -34,16 +34,15 @@ func FinishRestore(ctx context.Context, docker command.Cli, s backup.Summary, vo
 // have backups.
 func volumeOutcomes(ctx context.Context, docker command.Cli, s backup.Summary, restore bool) (outcomes []backup.Outcome) {
 	if restore {
-		outcomes = RestoreAll(ctx, docker, s)
-	} else {
-		for _, name := range s.Volumes {
-			outcomes = append(outcomes, backup.Outcome{
-				Kind: "volume", Name: name, Detail: "it is not restored yet; if its node is lost, its tasks wait", Command: "skep volume restore " + name,
-			})
-		}
+		return RestoreAll(ctx, docker, s)
+	}
+	for _, name := range s.Volumes {
+		outcomes = append(outcomes, backup.Outcome{
+			Kind: "volume", Name: name, Detail: "it is not restored yet; if its node is lost, its tasks wait", Command: "skep volume restore " + name,
+		})
 	}
 	for _, name := range s.Unprotected {
-		outcomes = append(outcomes, backup.Outcome{Kind: "volume", Name: name, Detail: "it has no backups; its data can only come from its home node or a standby copy"})
+		outcomes = append(outcomes, withoutBackups(name))
 	}
 	return outcomes
 }

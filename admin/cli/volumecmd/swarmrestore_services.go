@@ -51,7 +51,8 @@ func awaitServices(ctx context.Context, docker command.Cli) []backup.Outcome {
 		if err = cmp.Or(err, listErr); err != nil {
 			return []backup.Outcome{{Kind: "services", Failed: true, Detail: "their state is unknown: " + err.Error(), Command: "skep status"}}
 		}
-		if anyStarting(tasks.Items, tries) {
+		// The tasks of a node that has yet to connect count as running, and are replaced only when it is marked as down.
+		if anyStarting(tasks.Items, tries) || (commands{docker: docker}).expectsNodes(ctx) {
 			lastStarting = time.Now()
 		}
 		outcomes := serviceOutcomes(services.Items, tasks.Items)
@@ -98,6 +99,7 @@ func serviceOutcomes(services []swarm.Service, tasks []swarm.Task) (outcomes []b
 		running, desired := s.ServiceStatus.RunningTasks, s.ServiceStatus.DesiredTasks
 		o := backup.Outcome{Kind: "service", Name: s.Spec.Name, Back: running >= desired, Detail: fmt.Sprintf("%d of %d tasks run", running, desired)}
 		if !o.Back {
+			o.Failed = true
 			o.Detail += reason(s.ID, tasks)
 			o.Command = "skep service ps --no-trunc " + s.Spec.Name
 		}

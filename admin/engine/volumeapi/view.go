@@ -26,6 +26,7 @@ func view(s *store.Snapshot, usage *volumes.Usage, v *object.Volume, now time.Ti
 		Standbys: protection.Copies - 1, Every: protection.Every, Copies: copies(s, v, usage.PromotedInstant), Backup: backupStatus(s, v, now),
 		Removing: v.Removing, Rival: volumes.NodeName(s, v.Rival), Error: v.Error, MoveError: v.MoveError,
 	}
+	out.Vacant = v.Vacant != 0
 	out.HomeAway, out.Doubt = volumes.Away(s, v.Home), v.Doubt
 	out.Starting, out.Deposed = v.Left != "", deposed(s, usage, v)
 	out.Failover, out.LastFailover = failoverStatus(s, usage, v), lastFailover(s, v)

@@ -22,7 +22,7 @@ func (l *loss) data() {
 		// A worker that is only cut off keeps its data, unless the volume goes on without it.
 		after, _ := l.after.Volumes.Get(v.ID)
 		losesHome := v.Home == l.node.ID || after.Home != v.Home
-		hasData := !v.Removing && v.Vacant == 0
+		hasData := !v.Removing && v.Vacant <= 0
 		if !losesHome || !hasData {
 			continue
 		}

@@ -202,7 +202,7 @@ func TestRule_WhatADeployUploadedIsNotDataUntilATaskChangesIt(t *testing.T) {
 			spec.TaskTemplate.ContainerSpec.Labels = map[string]string{labelspec.Versions: c.carried}
 		}
 		r := twoVolumes{uploaded: c.uploaded, spec: carry}.settle(t)
-		if pg, wal := r.byID["id"].Vacant != 0, r.byID["wal"].Vacant != 0; pg != c.vacant || wal {
+		if pg, wal := r.byID["id"].Vacant > 0, r.byID["wal"].Vacant > 0; pg != c.vacant || wal {
 			t.Errorf("%s: the folder is vacant: %t, and the other volume: %t", name, pg, wal)
 		}
 	}
@@ -223,12 +223,12 @@ func TestRule_WhatADeployUploadedIsNotDataUntilATaskChangesIt(t *testing.T) {
 		"a job has run chown":      {twoVolumes{uploaded: "v1", reowned: true, spec: carryInJob}, false},
 		"a job has not":            {twoVolumes{uploaded: "v1", spec: carryInJob}, true},
 	} {
-		if got := c.settle(t).byID["id"].Vacant != 0; got != c.vacant {
+		if got := c.settle(t).byID["id"].Vacant > 0; got != c.vacant {
 			t.Errorf("%s: the folder is vacant: %t", name, got)
 		}
 	}
 	watched := object.Volume{Vacant: ago(time.Minute)}
-	if (twoVolumes{pg: watched, wal: watched, nodes: map[string]string{"a": "stopped"}}).settle(t).byID["id"].Vacant != 0 {
+	if (twoVolumes{pg: watched, wal: watched, nodes: map[string]string{"a": "stopped"}}).settle(t).byID["id"].Vacant > 0 {
 		t.Error("it stays vacant while its tasks run without Skep")
 	}
 	// Nobody has agreed to lose what the task wrote in its last seconds.

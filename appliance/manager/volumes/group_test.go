@@ -43,9 +43,9 @@ func (g twoVolumes) settle(t *testing.T) *pass {
 	s.Write(t, func(tx *store.Tx) {
 		has := map[string][]volumerpc.Held{}
 		for _, v := range []*object.Volume{&g.pg, &g.wal} {
-			v.Home, v.Epoch = "a", 2
+			v.Home, v.Epoch = cmp.Or(v.Home, "a"), 2
 			tx.Create(v)
-			has["a"] = append(has["a"], volumerpc.Held{Ref: refOf(v), Role: volumerpc.Home, Vacant: strings.Contains(g.vacant, v.Name), Uploaded: g.uploaded, Reowned: g.reowned})
+			has[v.Home] = append(has[v.Home], volumerpc.Held{Ref: refOf(v), Role: volumerpc.Home, Vacant: strings.Contains(g.vacant, v.Name), Uploaded: g.uploaded, Reowned: g.reowned})
 			for _, c := range v.Copies {
 				has[c.Node] = append(has[c.Node], volumerpc.Held{Ref: refOf(v), Role: volumerpc.Copy, Taken: c.Taken})
 			}
@@ -170,7 +170,7 @@ func TestPass_OnlyVacantVolumesLeaveALostNode(t *testing.T) {
 		"a user wants copies":       {twoVolumes{vacant: "pg wal", pg: object.Volume{Options: map[string]string{"copies": "2"}}}, false},
 	} {
 		for _, v := range c.settle(t).drafts {
-			if (v.Vacant != 0) != c.want {
+			if (v.Vacant > 0) != c.want {
 				t.Errorf("%s: volume %s is vacant since %d", name, v.Name, v.Vacant)
 			}
 		}

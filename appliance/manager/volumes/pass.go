@@ -67,6 +67,7 @@ func (p *pass) decide() *store.Tx {
 			p.mover.watchStartAfterMove(v)
 			p.mover.noteVacancy(v)
 			p.mover.restartVacantElsewhere(v)
+			p.mover.followRestore(v)
 			p.mover.drain(v)
 			p.copier.chooseStandbys(v)
 			p.backups.noteBackupStart(v)

@@ -102,7 +102,9 @@ func (p *pass) intervals() map[string]time.Duration {
 		if len(v.Copies) > 0 && p.restarting(v.Home) {
 			need(v.Home, pollUrgent) // it says when the final sync can start
 		}
-		if p.mover.groupMayBeVacant(v) {
+		// Most volumes that get data get it soon, and the next backup of the swarm must not say that they have none.
+		awaitsFirstFile := v.Vacant != 0 && p.now.Sub(v.CreatedAt) < vacantStep
+		if awaitsFirstFile || p.mover.groupMayBeVacant(v) {
 			need(v.Home, pollVacant)
 		}
 		protected := v.Lease != nil && v.Lease.Held && !v.Lease.Behind

@@ -83,7 +83,14 @@ func (mv *mover) noteVacancy(v *object.Volume) {
 	unsettled := func(t *object.Task) bool {
 		return t.Status.State != swarm.TaskStateRunning || inventoryTime.Sub(time.Unix(0, t.RunningSince)) < vacantAfter
 	}
+	home := mv.openHome(v)
+	if home == nil {
+		return // the directory is lost, so the last note is all that is known
+	}
 	v.Vacant = 0 // unless it is set again below
+	if mv.confirmed(v) && (home.Vacant || mv.isInRelease(v, home)) {
+		v.Vacant = object.VacantSoFar
+	}
 	if !mv.confirmed(v) || !mv.mayBeVacant(v) {
 		return
 	}
@@ -95,7 +102,7 @@ func (mv *mover) noteVacancy(v *object.Volume) {
 // restartVacantElsewhere starts the volumes of v's group, those that its tasks mount together, empty on another node.
 // It does so only if all were vacant when their home went down, and not while that node is restarting.
 func (mv *mover) restartVacantElsewhere(v *object.Volume) {
-	if v.Vacant == 0 || !mv.gone(v.Home) {
+	if v.Vacant <= 0 || !mv.gone(v.Home) {
 		return
 	}
 	lostAt := mv.now
