@@ -106,6 +106,7 @@ func actions() map[string]string {
 		"/skep/swarm/unlock":           "unlock a node",
 		"/skep/swarm/unlock-key":       "see the unlock key",
 		"/skep/users":                  "list or add users",
+		"/skep/volume-defaults":        "change the default options of volumes",
 		"/skep/volume-files":           "copy files to or from volumes",
 		"/skep/volumes":                "change, move or back up volumes",
 		"/skep/volumes/{name}/restore": "restore volumes",

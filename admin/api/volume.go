@@ -38,6 +38,8 @@ type Volume struct {
 	// Vacant is set if the volume had no data when its home last reported, other than what a deploy has uploaded.
 	Vacant  bool `json:",omitzero"`
 	Options map[string]string
+	// Defaults are the swarm's default options that apply in addition.
+	Defaults map[string]string `json:",omitempty"`
 	// Users are the names of services, with the slot if each has its own volume.
 	Users  []string
 	Copies []VolumeCopy
@@ -63,6 +65,17 @@ type Volume struct {
 	Failover     *FailoverStatus `json:",omitzero"`
 	LastFailover *Failover       `json:",omitzero"`
 }
+
+// VolumeDefaultsPath is the route of the swarm's default options for volumes.
+const VolumeDefaultsPath = "/skep/volume-defaults"
+
+// VolumeDefaults is its reply.
+type VolumeDefaults struct {
+	Options map[string]string
+}
+
+// VolumeNotesPath is the route for data that has neither a copy nor a backup, where that is not a problem.
+const VolumeNotesPath = "/skep/volume-notes"
 
 // VolumeCopy is a copy on another node than the home.
 type VolumeCopy struct {

@@ -68,6 +68,10 @@ func (v view) notes() []string {
 			out = append(out, fmt.Sprintf("service %s is not reachable on %s", s.Spec.Name, unserved))
 		}
 	}
+	for _, p := range v.unprotected {
+		sentences := append([]string{p.What}, p.Details...)
+		out = append(out, oneLine(strings.Join(sentences, "; ")+" -> "+renamed(p.Hint)))
+	}
 	for _, d := range v.deleted {
 		out = append(out, oneLine(fmt.Sprintf("on this node, Skep deleted the following in the last 24 hours to free disk space in %s: %s", d.Path, d)))
 	}

@@ -60,6 +60,9 @@ func statusCommand(docker command.Cli) *cobra.Command {
 			}
 			v.ports = v.findPorts(cmd.Context(), docker.Client())
 			_ = apiclient.Get(cmd.Context(), docker.Client(), api.DeletionsPath, &v.deleted) // a locked node has no such route
+			if v.info.Swarm.ControlAvailable {
+				_ = apiclient.Get(cmd.Context(), docker.Client(), api.VolumeNotesPath, &v.unprotected) // nor has version 1.2.0
+			}
 			if err = show(v, docker.Out()); err != nil {
 				return err
 			}
@@ -91,6 +94,8 @@ type view struct {
 	problems     []problems.Problem
 	acknowledged []problems.Acknowledgement
 	deleted      []api.Deletion
+	// unprotected is the data without a copy or a backup for which that is only a note.
+	unprotected []problems.Problem
 }
 
 func (v view) locked() bool { return v.info.Swarm.LocalNodeState == swarm.LocalNodeStateLocked }

@@ -161,6 +161,7 @@ const (
 	VolumeBlocksDrain   Kind = "volume-blocks-drain"
 	VolumeMoveFailed    Kind = "volume-move-failed"
 	VolumeLacksCopies   Kind = "volume-lacks-copies"
+	VolumeUnprotected   Kind = "volume-unprotected"
 	VolumeSetAside      Kind = "volume-set-aside"
 	VolumeReplaced      Kind = "volume-replaced"
 
@@ -173,6 +174,7 @@ const (
 	// Backups of volumes.
 	BackupTargetMissing Kind = "backup-target-missing"
 	BackupNeedsSpace    Kind = "backup-needs-space"
+	BackupOnSameDisk    Kind = "backup-on-same-disk"
 	BackupFailed        Kind = "backup-failed"
 	BackupOverdue       Kind = "backup-overdue"
 	BackupEmpty         Kind = "backup-empty"

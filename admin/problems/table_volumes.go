@@ -117,6 +117,11 @@ var volumeGroups = []group{
 			Meaning:  "The volume's standby copies on other nodes are missing or out of date.",
 		},
 		{
+			Kind: VolumeUnprotected, Severity: Warning, Subject: OfVolume,
+			Sentence: "volume {} has neither a recent copy nor a backup, so its data is lost if the disk of %s fails",
+			Meaning:  "For ten minutes, the volume's data has been [on one disk only](swarm-volumes.md#data-without-a-second-place).",
+		},
+		{
 			Kind: VolumeFreezesLong, Severity: Warning, Subject: OfVolume,
 			Sentence: "copies and backups of volume {} freeze its tasks for a long time, and will fail if a freeze reaches %s: %s",
 			Meaning:  "The volume's tasks are [frozen](backups.md#freeze-or-dump) while it is copied or backed up. The last two freezes each took over a third of the time that `max_pause` allows.",
@@ -157,6 +162,11 @@ var volumeGroups = []group{
 			Kind: BackupNeedsSpace, Severity: Warning, Subject: OfVolume,
 			Sentence: "volume {} is getting too large for the local mirror (a second copy of its files) that its backups need: use the option 'dump', or free disk space",
 			Meaning:  "A backup needs a local copy of the volume's frequently changing files. They [do not fit on the disk a second time](backups.md#disk-space-on-the-node), or will not once they have grown by a tenth.",
+		},
+		{
+			Kind: BackupOnSameDisk, Severity: Warning, Subject: OfVolume,
+			Sentence: "volume {} and its backups are on the same disk of %s: the directory of the backup target %s may be a share that is not mounted",
+			Meaning:  "The volume has no copy, and its last backup went to a directory on the volume's own file system, so both would be lost together.",
 		},
 		{
 			Kind: BackupFailed, Severity: Warning, Subject: OfVolume,

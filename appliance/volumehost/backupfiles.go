@@ -153,5 +153,6 @@ func (b *backups) noteSaved(m *member, s restic.Snapshot, err error) error {
 		return fmt.Errorf("record the backup on the home node: %w", err)
 	}
 	m.made = new(backupOf(s))
+	m.made.SameDisk = isOnDiskOf(m.Access.Target, m.home.Data)
 	return s.Unmended // If the repository is still damaged, no old backup is removed.
 }

@@ -37,6 +37,11 @@ func (h *Host) List(ctx context.Context, backedUp ...string) (volumerpc.Inventor
 			go h.tendSpares(context.WithoutCancel(ctx)) // ends when it has walked them
 		}
 	}
+	if space, err := room.Measure(h.volumes.Dir()); err == nil {
+		spares := inventory.Free - free
+		inventory.Usable = space.Used + space.Free
+		inventory.Unused = space.Free + spares
+	}
 	h.churn.watch(backedUp)
 	var measurable []volumes.Held
 	for _, held := range h.volumes.Present() {

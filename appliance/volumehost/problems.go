@@ -11,6 +11,7 @@ import (
 	"skep/admin/api"
 	"skep/admin/problems"
 	"skep/exec/treesync"
+	"skep/store/volumes"
 )
 
 // Problems returns what this node has found of the swarm volumes' data on its disks. It reads files.
@@ -43,7 +44,8 @@ func shortageProblems(shortages []MirrorShortage) (all []problems.Problem) {
 // freezeProblems reports the volumes whose snapshots freeze their tasks for nearly as long as they may.
 func freezeProblems(byVolume map[string]treesync.Health) (all []problems.Problem) {
 	for _, volume := range slices.Sorted(maps.Keys(byVolume)) {
-		if s := byVolume[volume]; s.Freeze > 0 {
+		// The limit of a default copy is so short that a freeze near it harms nobody. If the copy fails, the leader says so.
+		if s := byVolume[volume]; s.Freeze > 0 && s.MaxPause != volumes.DefaultCopyPause {
 			all = append(all, problems.New(problems.VolumeFreezesLong, volume, s.MaxPause, s.Cause).
 				WithDetails(fmt.Sprintf("a freeze takes %s; to shorten it, %s", s.Freeze.Round(100*time.Millisecond), s.Cure)).
 				WithHint(fmt.Sprintf("skep volume update %s -o max_pause=%s  # allows longer freezes", api.ShellWord(volume), 3*s.MaxPause)))

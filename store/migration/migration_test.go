@@ -41,6 +41,18 @@ func TestRaiseAndLower_ConvertWhatVersion120Stores(t *testing.T) {
 		},
 		"a stack":   {text: &object.Stack{Variables: joined}, fields: &object.Stack{Variables: split}},
 		"a release": {text: &object.Release{Variables: joined}, fields: &object.Release{Variables: split}},
+		"a new volume": {
+			text:   &object.Volume{Labels: map[string]string{"a": "b", "io.skep.protection": `{"New":true,"DataSince":5}`}},
+			fields: &object.Volume{Labels: map[string]string{"a": "b"}, Defaults: object.VolumeDefaults{New: true, DataSince: 5}},
+		},
+		"an option that implies copies": {
+			text:   &object.Volume{Labels: map[string]string{"io.skep.protection": `{"AddedCopies":true}`}, Options: map[string]string{"failover": "auto", "copies": "2"}},
+			fields: &object.Volume{Options: map[string]string{"failover": "auto"}},
+		},
+		"a backup on the volume's disk": {
+			text:   &object.Volume{Labels: map[string]string{"io.skep.protection": `{"SameDisk":"b1"}`}, Backup: object.BackupStatus{Last: &object.Backup{ID: "b1"}}},
+			fields: &object.Volume{Backup: object.BackupStatus{Last: &object.Backup{ID: "b1", SameDisk: true}}},
+		},
 	} {
 		fields := tt.fields.Clone()
 		if got := migration.Lower(fields, 6); !reflect.DeepEqual(got, tt.text) {
@@ -63,6 +75,7 @@ func TestRaise_LeavesOtherTextsAlone(t *testing.T) {
 		"a log line with the mark":          task("last line of its log: up; serves: coffee", object.Served{}),
 		"an acknowledgement of 1.1.0":       cluster(object.Acknowledgement{Code: "c", What: "node w: the port is taken"}),
 		"an acknowledgement without a code": cluster(object.Acknowledgement{Statement: "s", What: "wording 2"}),
+		"a volume of 1.2.0":                 &object.Volume{Options: map[string]string{"copies": "2", "every": "1m"}},
 		"a stack without variables":         &object.Stack{},
 		"variables that no file has set":    &object.Stack{Variables: &object.StackVariables{Missing: []string{"KEY"}}},
 	} {

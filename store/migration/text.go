@@ -8,6 +8,8 @@ import "skep/store/object"
 //	Task.Served                the end of the status message: "started; serves: 80 9100 http-ok"
 //	Acknowledgement.Wording    Acknowledgement.What: "wording 2"
 //	StackVariables.Supplied    entries of StackVariables.Missing: ".env:USER,PASSWORD"
+//	Volume.Defaults            the volume's label io.skep.protection: {"New":true}
+//	Backup.SameDisk            the same label: {"SameDisk":"ID"}
 //
 // Such a field has the tag lowered:"text". It never makes an object need its level, because nothing is lost without it.
 
@@ -29,6 +31,8 @@ func Raise(o object.Object) {
 		raiseSupplied(o.Variables)
 	case *object.Release:
 		raiseSupplied(o.Variables)
+	case *object.Volume:
+		raiseVolume(o)
 	}
 }
 
@@ -58,6 +62,8 @@ func Lower(o object.Object, level object.Format) object.Object {
 		lowered := *o
 		lowered.Variables = lowerSupplied(o.Variables)
 		return &lowered
+	case *object.Volume:
+		return lowerVolume(o)
 	default:
 		return o
 	}

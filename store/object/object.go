@@ -79,6 +79,8 @@ type Cluster struct {
 	Acknowledged []Acknowledgement `cbor:"Accepted,omitempty"`
 	// WireGuard is set if the traffic between nodes goes through a tunnel.
 	WireGuard bool `cbor:",omitempty"`
+	// VolumeDefaults are the default options of swarm volumes.
+	VolumeDefaults map[string]string `cbor:",omitempty" format:"7"`
 }
 
 // KeyRing holds keys that nodes share; secret. To rotate them, a new key is first

@@ -16,6 +16,9 @@ type Volume struct {
 	Name string
 	// Labels and Options are as the user wrote them.
 	Labels, Options map[string]string
+	// Inherited are the swarm's default options, if they apply to the volume. The leader keeps them up to date.
+	Inherited map[string]string `cbor:",omitempty" format:"7"`
+	Defaults  VolumeDefaults    `cbor:",omitempty" format:"7" lowered:"text"`
 	// Target is the name of the secret that the option backup refers to.
 	Target string
 
@@ -80,6 +83,16 @@ type Volume struct {
 // VacantSoFar is the value of [Volume.Vacant] if the home has no data, but may be about to get some: its tasks have only
 // just started, or a user has asked for copies or backups. Such a volume starts empty only as part of a user's restore.
 const VacantSoFar = -1
+
+// VolumeDefaults decides which defaults apply to a volume.
+type VolumeDefaults struct {
+	// New is set unless the volume was created by version 1.2.0 or earlier. An upgrade adds no copies.
+	New bool `cbor:",omitempty" json:",omitzero"`
+	// PerSlot is set if the volume is one of those that a service has for each slot.
+	PerSlot bool `cbor:",omitempty" json:",omitzero"`
+	// DataSince is when the leader first saw data in a new volume, or 0.
+	DataSince int64 `cbor:",omitempty" json:",omitzero"`
+}
 
 // VolumeLease is one term of the lease under which a volume's home runs its tasks (net/lease). It ends
 // with the epoch.

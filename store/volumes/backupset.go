@@ -28,12 +28,13 @@ func (u *Usage) BackupSet(v *object.Volume) []*object.Volume {
 
 // BacksUpFiles reports whether a volume has backups, and they are not dumps.
 func BacksUpFiles(v *object.Volume) bool {
-	return v.Target != "" && v.Options["backup"] != "" && v.Options["dump"] == ""
+	return v.Target != "" && Effective(v)["backup"] != "" && v.Options["dump"] == ""
 }
 
 func scheduleOf(v *object.Volume) string {
-	times := strings.Fields(cmp.Or(v.Options["schedule"], DefaultSchedule))
-	return strings.Join(times, " ") + " " + cmp.Or(v.Options["zone"], "UTC")
+	options := Effective(v)
+	times := strings.Fields(cmp.Or(options["schedule"], DefaultSchedule))
+	return strings.Join(times, " ") + " " + cmp.Or(options["zone"], "UTC")
 }
 
 // SharedBackup returns the index in own of the backup to restore so that it fits those of the other volumes of its set,

@@ -31,14 +31,15 @@ func NewEdit(v *object.Volume) *Edit {
 
 // Create returns the edit that makes a volume.
 func Create(name string, labels map[string]string) (*Edit, error) {
-	v := &object.Volume{ID: ident.NewID(), Name: name, Labels: maps.Clone(labels)}
+	v := &object.Volume{ID: ident.NewID(), Name: name, Labels: maps.Clone(labels), Defaults: object.VolumeDefaults{New: true}}
 	return &Edit{New: v, Stack: labels[StackLabel]}, CheckName(name)
 }
 
-// SetOptions replaces the options. A new option backup leaves Target empty, for the caller to set.
+// SetOptions replaces the options. A new option backup leaves Target empty, for the caller to set. The caller
+// also has to call [Edit.CheckOptions].
 func (e *Edit) SetOptions(options map[string]string) error {
 	v := e.New
-	if _, err := ParseOptions(options); err != nil {
+	if _, err := parseValues(options); err != nil {
 		return invalid("volume %s: %v", v.Name, err)
 	}
 	differs := func(key string) bool { return options[key] != v.Options[key] }
@@ -216,6 +217,7 @@ func (d *declaration) setOptions(e *Edit, c Claim) error {
 	e.Inherited = d.inherits(c.Mount)
 	if e.Old == nil {
 		former = nil // the volume of a new slot has none of them yet
+		e.New.Defaults.PerSlot = BySlot(c.Mount) && !isSingleAnonymous(d.svc, c.Name)
 	}
 	return e.SetOptions(merged(e.New.Options, former, given))
 }

@@ -24,7 +24,7 @@ func (u *Usage) Limits(v *object.Volume) (maxPause time.Duration, rate int64) {
 	for _, m := range u.Group(v) {
 		o := OptionsOf(m)
 		isShortest := maxPause == 0 || o.MaxPause < maxPause
-		if _, set := m.Options["max_pause"]; set && isShortest {
+		if _, set := Effective(m)["max_pause"]; set && isShortest {
 			maxPause = o.MaxPause
 		}
 		isSlowest := rate == 0 || o.Rate < rate

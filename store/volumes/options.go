@@ -34,7 +34,7 @@ const (
 type Options struct {
 	// Shared allows several tasks to write at a time.
 	Shared bool
-	// Copies counts the home, too. Every is the interval of the standby copies.
+	// Copies counts the home, too, but no copy that nobody asked for ([Protection.DefaultCopy]). Every is the interval of the standby copies.
 	Copies int
 	Every  time.Duration
 	// Failover lets the leader promote a copy by itself, if that was at most MaxLoss old when the home
@@ -60,29 +60,76 @@ type Options struct {
 	BackupOptions
 }
 
-// ParseOptions reads the options of the driver. An error names the option.
+// ParseOptions reads the options of the driver, and checks that they fit together. An error names the option.
 func ParseOptions(given map[string]string) (Options, error) {
-	o := Options{Copies: 1, Every: 5 * time.Minute, MaxPause: 10 * time.Second, BackupOptions: defaultBackupOptions()}
+	o, err := parseValues(given)
+	if err != nil {
+		return o, err
+	}
+	if err = o.checkTogether(given); err != nil {
+		return o, errkind.Errorf(errdefs.ErrInvalidArgument, "%v", err)
+	}
+	return o, nil
+}
+
+// parseValues is [ParseOptions] for options that the swarm's defaults may complete.
+func parseValues(given map[string]string) (o Options, err error) {
+	o = Options{Copies: 1, Every: 5 * time.Minute, MaxPause: 10 * time.Second, BackupOptions: defaultBackupOptions()}
+	if impliesCopies(given) {
+		o.Copies = 2
+	}
 	all := map[string]string{"keep": backupspec.DefaultKeep}
 	maps.Copy(all, given)
 	for _, key := range slices.Sorted(maps.Keys(all)) {
 		if len(key)+len(all[key]) > maxOption {
 			return o, errkind.Errorf(errdefs.ErrInvalidArgument, "option %.40q is longer than %d bytes", key, maxOption)
 		}
-		if err := o.set(key, strings.TrimSpace(all[key])); err != nil {
+		if err = o.set(key, strings.TrimSpace(all[key])); err != nil {
 			return o, errkind.Errorf(errdefs.ErrInvalidArgument, "option %q: %v", key, err)
 		}
 	}
-	if err := o.complete(given); err != nil {
-		return o, errkind.Errorf(errdefs.ErrInvalidArgument, "%v", err)
+	if o.Failover && o.MaxLoss == 0 {
+		o.MaxLoss = 2 * o.Every
+	}
+	if o.Backup == "" && given["schedule"] == "" && o.Zone == "" {
+		return o, nil
+	}
+	if o.Schedule, err = schedule.Parse(cmp.Or(given["schedule"], DefaultSchedule), o.Zone); err != nil {
+		return o, errkind.Errorf(errdefs.ErrInvalidArgument, `options "schedule" and "zone": %v`, err)
 	}
 	return o, nil
 }
 
-// OptionsOf returns the options of a record, which were checked when it was written.
+// OptionsOf returns the options that apply to a record, which were checked when they were written.
 func OptionsOf(v *object.Volume) Options {
-	o, _ := ParseOptions(v.Options)
+	o, _ := parseValues(Effective(v))
+	if !o.Failover || o.MaxLoss > o.Every {
+		return o
+	}
+	// A copy gets as old as every, so max_loss must be longer. One of the two is a default, and yields.
+	if _, isOwn := v.Options["max_loss"]; isOwn {
+		o.Every = o.MaxLoss / 2
+	} else {
+		o.MaxLoss = 2 * o.Every
+	}
 	return o
+}
+
+// ownOptions is [OptionsOf] without the swarm's defaults.
+func ownOptions(v *object.Volume) Options {
+	o, _ := parseValues(v.Options)
+	return o
+}
+
+// impliesCopies reports whether an option has a meaning only with a standby copy, and so asks for one.
+func impliesCopies(options map[string]string) bool {
+	_, hasEvery := options["every"]
+	return hasEvery || strings.TrimSpace(options["failover"]) == "auto"
+}
+
+func saysOneCopy(options map[string]string) bool {
+	copies, _ := strconv.Atoi(strings.TrimSpace(options["copies"])) // without a number it says nothing
+	return copies == 1
 }
 
 func (o *Options) set(key, value string) (err error) {
@@ -135,8 +182,8 @@ func (o *Options) set(key, value string) (err error) {
 	return err
 }
 
-// complete reads and checks what depends on more than one option.
-func (o *Options) complete(given map[string]string) (err error) {
+// checkTogether checks what depends on more than one option.
+func (o *Options) checkTogether(given map[string]string) error {
 	for _, key := range aboutBackups() {
 		if _, ok := given[key]; ok && o.Backup == "" {
 			return fmt.Errorf("option %q needs the option backup, which names the secret that describes the backup target", key)
@@ -145,19 +192,6 @@ func (o *Options) complete(given map[string]string) (err error) {
 	if _, ok := given["every"]; ok && o.Copies < 2 {
 		return errors.New(`option "every" is the interval of standby copies, and needs copies: 2 or more`)
 	}
-	if err = o.completeFailover(); err != nil {
-		return err
-	}
-	if o.Backup == "" {
-		return nil
-	}
-	if o.Schedule, err = schedule.Parse(cmp.Or(given["schedule"], DefaultSchedule), o.Zone); err != nil {
-		return fmt.Errorf(`options "schedule" and "zone": %w`, err)
-	}
-	return nil
-}
-
-func (o *Options) completeFailover() error {
 	switch {
 	case o.Failover && o.Copies < 2:
 		return errors.New(`option "failover" promotes a standby copy, and needs copies: 2 or more`)
@@ -167,8 +201,6 @@ func (o *Options) completeFailover() error {
 		return errors.New(`option "max_loss" is the age of the oldest copy to fail over to, and needs failover: auto`)
 	case o.MaxLoss != 0 && o.MaxLoss <= o.Every:
 		return fmt.Errorf(`option "max_loss" must be longer than "every", which is %s: a copy gets that old before each sync`, o.Every)
-	case o.Failover && o.MaxLoss == 0:
-		o.MaxLoss = 2 * o.Every
 	}
 	return nil
 }
@@ -180,10 +212,9 @@ func aboutBackups() []string {
 
 // lackingBase returns the option that has to be set before key has a meaning, or "" if none is lacking.
 func lackingBase(options map[string]string, key string) string {
-	copies, _ := strconv.Atoi(strings.TrimSpace(options["copies"])) // without a number there are none
 	tunesFailover := key == "max_loss" || key == "failover_after"
 	switch {
-	case slices.Contains([]string{"every", "failover", "failover_after", "max_loss"}, key) && copies < 2:
+	case slices.Contains([]string{"every", "failover", "failover_after", "max_loss"}, key) && saysOneCopy(options):
 		return "copies"
 	case tunesFailover && strings.TrimSpace(options["failover"]) != "auto":
 		return "failover"

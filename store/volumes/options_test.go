@@ -43,7 +43,7 @@ func TestParseOptions_RefusesByName(t *testing.T) {
 	for given, want := range map[string]string{
 		"copy=2":                             `"copy": the driver skep supports only backup, copies`,
 		"failover=10m":                       "must be 'auto' or 'manual'",
-		"failover=auto":                      "needs copies: 2",
+		"copies=1;failover=auto":             "needs copies: 2",
 		"copies=2;max_loss=1h":               "needs failover: auto",
 		"copies=2;failover=auto;max_loss=1m": `longer than "every", which is 5m`,
 		"copies=0":                           "from 1 to 5",
@@ -53,7 +53,7 @@ func TestParseOptions_RefusesByName(t *testing.T) {
 		"backup=b;timeout=2d-1h":             "not a duration",
 		"backup=b;timeout=213504d":           "not a duration",
 		"max_pause=1d":                       "from 1ms to 1h,",
-		"every=5m":                           "needs copies: 2",
+		"copies=1;every=5m":                  "needs copies: 2",
 		"schedule=0 3 * * *":                 "needs the option backup",
 		"backup=":                            "is empty",
 		"backup=b;schedule=nightly":          `"schedule"`,

@@ -35,11 +35,17 @@ func merged(record, former, given map[string]string) map[string]string {
 	}
 	// An option that a user has added by hand is dropped when its base option, such as backup, is gone.
 	for key := range options {
-		if _, named := given[key]; !named && lackingBase(options, key) != "" {
+		if _, named := given[key]; !named && lostBase(record, options, key) {
 			delete(options, key)
 		}
 	}
 	return options
+}
+
+// lostBase reports whether a change of options takes away the one that key needs. If that was missing before, it comes
+// from the swarm's defaults.
+func lostBase(before, after map[string]string, key string) bool {
+	return lackingBase(after, key) != "" && lackingBase(after, key) != lackingBase(before, key)
 }
 
 // KeepProtection takes back the parts of an edit of an existing volume that end its backups or its failover, or leave it
@@ -49,13 +55,16 @@ func (e *Edit) KeepProtection(keepsTarget bool) error {
 	options := maps.Collect(maps.All(edited))
 	for key, value := range e.Old.Options {
 		_, stays := edited[key]
-		wentWithItsBase := lackingBase(edited, key) != ""
+		wentWithItsBase := lostBase(e.Old.Options, edited, key) || key == "every" && ownOptions(e.New).Copies == 1
 		if !stays && (key == "backup" || key == "failover" || wentWithItsBase) {
 			options[key] = value
 		}
 	}
-	if OptionsOf(e.New).Copies < OptionsOf(e.Old).Copies {
-		options["copies"] = e.Old.Options["copies"]
+	if ownOptions(e.New).Copies < ownOptions(e.Old).Copies || copiesOf(e.New) < copiesOf(e.Old) {
+		delete(options, "copies")
+		if copies, had := e.Old.Options["copies"]; had {
+			options["copies"] = copies
+		}
 	}
 	if keepsTarget && e.Old.Options["backup"] != "" {
 		options["backup"] = e.Old.Options["backup"]
@@ -63,6 +72,14 @@ func (e *Edit) KeepProtection(keepsTarget bool) error {
 	old := object.Copy(e.Old)
 	e.New.Options, e.New.Target, e.New.Backup = old.Options, old.Target, old.Backup
 	return e.SetOptions(options)
+}
+
+// copiesOf returns how many nodes have v's data by its options, or by default.
+func copiesOf(v *object.Volume) int {
+	if takesDefaultCopy(v) {
+		return 2
+	}
+	return OptionsOf(v).Copies
 }
 
 // EndedProtection returns a warning for each volume that the edits leave without backups, with fewer copies, or without
@@ -79,13 +96,14 @@ func EndedProtection(s *store.Snapshot, edits []*Edit) (warnings warning.List) {
 				"the backups of volume %s stop%s, because its mount no longer has the option backup: "+
 					"to keep them, run 'skep volume update %[1]s -o backup=%[3]s'", name, withSwarmBackups(s, edits, e.Old.Target), before.Backup))
 		}
-		if after.Copies < before.Copies {
+		// To turn the default copy off takes copies: 1, which needs no warning.
+		if copies := copiesOf(e.New); copies < before.Copies {
 			warnings = append(warnings, warning.New(warning.CopiesReduced, name,
 				"volume %s loses standby copies, because its option copies goes from %d to %d: "+
-					"to keep them, run 'skep volume update %[1]s -o copies=%[2]d'", name, before.Copies, after.Copies))
+					"to keep them, run 'skep volume update %[1]s -o copies=%[2]d'", name, before.Copies, copies))
 		}
 		endsFailover := before.Failover && !after.Failover
-		if endsFailover && after.Copies > 1 {
+		if endsFailover && copiesOf(e.New) > 1 {
 			warnings = append(warnings, warning.New(warning.FailoverEnds, name,
 				"volume %s no longer fails over automatically: to keep automatic failover, run 'skep volume update %[1]s -o failover=auto'", name))
 		}

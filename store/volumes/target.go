@@ -11,6 +11,9 @@ import (
 // IsTarget reports whether backups go to, or come from, the secret of a name. Like the names of
 // secrets, it ignores case.
 func IsTarget(s *store.Snapshot, secret string) bool {
+	if IsDefaultTarget(s, secret) {
+		return true
+	}
 	for v := range s.Volumes.All() {
 		restores := v.Move != nil && v.Move.Restore != nil
 		restoresFromIt := restores && strings.EqualFold(v.Move.Restore.Target, secret)
@@ -24,6 +27,11 @@ func IsTarget(s *store.Snapshot, secret string) bool {
 		}
 	}
 	return false
+}
+
+// IsDefaultTarget reports whether the swarm's default options name a secret as the backup target.
+func IsDefaultTarget(s *store.Snapshot, secret string) bool {
+	return secret != "" && strings.EqualFold(SwarmDefaults(s)["backup"], secret)
 }
 
 // SecretNamed returns the secret with exactly this name, or nil.

@@ -6,6 +6,7 @@ import (
 	"github.com/moby/moby/api/types/container"
 
 	"skep/admin/api"
+	"skep/admin/problems"
 	"skep/exec/filetree"
 	"skep/pki/backup"
 	"skep/store/object"
@@ -22,6 +23,19 @@ func dataRoutes() map[string]route {
 		"GET /skep/volumes/{name}": {
 			summary: "Show a swarm volume",
 			returns: jsonOf[api.Volume](),
+		},
+		"GET /skep/volume-defaults": {
+			summary: "Show the default options of swarm volumes",
+			returns: jsonOf[api.VolumeDefaults](),
+		},
+		"POST /skep/volume-defaults": {
+			summary: "Change the default options of swarm volumes",
+			takes:   jsonOf[api.VolumeUpdateRequest](),
+			returns: jsonOf[api.VolumeDefaults](),
+		},
+		"GET /skep/volume-notes": {
+			summary: "List the volumes without a copy or a backup for which that is not a problem",
+			returns: jsonOf[[]problems.Problem](),
 		},
 		"POST /skep/volumes/{name}/adopt": {
 			summary: "Convert a local volume to a swarm volume",

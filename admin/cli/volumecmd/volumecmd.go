@@ -29,7 +29,7 @@ func Extend(root *cobra.Command, docker command.Cli) {
 			c.extendUpdate(sub)
 		}
 	}
-	parent.AddCommand(c.adopt(), c.move(), c.promote(), c.clone(), c.discard(), c.backup(), c.backups(), c.verify(), c.restore())
+	parent.AddCommand(c.adopt(), c.defaults(), c.move(), c.promote(), c.clone(), c.discard(), c.backup(), c.backups(), c.verify(), c.restore())
 	if cp, _, err := root.Find([]string{"container", "cp"}); err == nil {
 		parent.AddCommand(c.cp(cp))
 	}

@@ -23,6 +23,7 @@ import (
 	"skep/store/ident"
 	"skep/store/labelspec"
 	"skep/store/object"
+	"skep/store/volumes"
 )
 
 // payloads serves the secrets or the configs: named data for the containers of
@@ -256,6 +257,9 @@ func (p payloads[O, Spec]) checkUnused(s *store.Snapshot, o O) error {
 	}
 	if r := s.ReleaseWith(o.Key()); r != nil && len(users) == 0 && api.IsPartName(store.Name(o)) {
 		return httpapi.Invalid("%s '%s' holds files of release %d of stack %s, and is removed automatically with that release", p.kind, store.Name(o), r.Number, r.Stack)
+	}
+	if o.Kind() == object.KindSecret && volumes.IsDefaultTarget(s, store.Name(o)) {
+		return httpapi.Invalid("secret '%s' is the default backup target of the swarm's volumes: first run 'skep volume defaults --rm backup', or set another", store.Name(o))
 	}
 	plural := ""
 	switch {

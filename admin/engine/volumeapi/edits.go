@@ -234,7 +234,7 @@ func retargets(e *volumes.Edit) bool {
 func (d Draft) complete(ctx context.Context, edits []*volumes.Edit) (err error) {
 	for _, e := range edits {
 		v := e.New
-		if err = checkCommands(ctx, e); err != nil {
+		if err = cmp.Or(e.CheckOptions(d.State), checkCommands(ctx, e)); err != nil {
 			return err
 		}
 		if e.Old == nil && v.Labels[labelspec.From] != "" { // an admin's deployment would copy that path

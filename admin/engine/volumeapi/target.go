@@ -2,6 +2,7 @@ package volumeapi
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"time"
 
@@ -87,6 +88,14 @@ func (ed *Editor) tryTarget(ctx context.Context, d Draft, v *object.Volume) erro
 }
 
 func (ed *Editor) askTarget(ctx context.Context, d Draft, node, target, volume string, isNew bool) ([]object.Backup, error) {
+	list, err := ed.listOnTarget(ctx, d, node, target, volume, isNew)
+	if errdefs.IsFailedPrecondition(err) {
+		return nil, fmt.Errorf("volume %s: %w", volume, err)
+	}
+	return list, err
+}
+
+func (ed *Editor) listOnTarget(ctx context.Context, d Draft, node, target, volume string, isNew bool) ([]object.Backup, error) {
 	if ed.Backups == nil {
 		return nil, errkind.Errorf(errdefs.ErrNotImplemented, "this server cannot access backup targets")
 	}
@@ -94,8 +103,7 @@ func (ed *Editor) askTarget(ctx context.Context, d Draft, node, target, volume s
 	defer cancel()
 	list, err := ed.Backups(ctx, node, d.secret(target), volume, isNew)
 	if err != nil {
-		return nil, errkind.Errorf(errdefs.ErrFailedPrecondition, "volume %s: node %s cannot use the backup target %s: %v",
-			volume, volumes.NodeName(d.State, node), target, err)
+		return nil, errkind.Errorf(errdefs.ErrFailedPrecondition, "node %s cannot use the backup target %s: %v", volumes.NodeName(d.State, node), target, err)
 	}
 	return list, nil
 }

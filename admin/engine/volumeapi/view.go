@@ -1,6 +1,7 @@
 package volumeapi
 
 import (
+	"maps"
 	"slices"
 	"strconv"
 	"time"
@@ -22,7 +23,7 @@ func view(s *store.Snapshot, usage *volumes.Usage, v *object.Volume, now time.Ti
 	out := api.Volume{
 		ID: v.ID, Name: v.Name, State: state(s, v), Now: now, Created: v.CreatedAt,
 		Home: volumes.NodeName(s, v.Home), HomeID: v.Home, HomeUp: volumes.Up(s, v.Home), Epoch: v.Epoch, Origin: v.Origin,
-		Size: v.Size, Files: v.Files, Options: v.Options, Users: userNames(usage.Users(v)),
+		Size: v.Size, Files: v.Files, Options: v.Options, Defaults: inherited(v), Users: userNames(usage.Users(v)),
 		Standbys: protection.Copies - 1, Every: protection.Every, Copies: copies(s, v, usage.PromotedInstant), Backup: backupStatus(s, v, now),
 		Removing: v.Removing, Rival: volumes.NodeName(s, v.Rival), Error: v.Error, MoveError: v.MoveError,
 	}
@@ -44,6 +45,15 @@ func view(s *store.Snapshot, usage *volumes.Usage, v *object.Volume, now time.Ti
 		out.Move = &api.VolumeMove{ID: m.ID, To: volumes.NodeName(s, m.To), Phase: m.Phase, Restore: m.Restore != nil, Done: m.Done, Total: m.Total}
 	}
 	return out
+}
+
+// inherited returns the swarm's default options that are in effect for a volume.
+func inherited(v *object.Volume) map[string]string {
+	options := maps.Clone(volumes.Effective(v))
+	for key := range v.Options {
+		delete(options, key)
+	}
+	return options
 }
 
 func state(s *store.Snapshot, v *object.Volume) string {

@@ -183,6 +183,8 @@ func (c client) volumes() {
 	c.await(pg, `"State":"ready"`)
 	c.do("POST "+pg+"/fill", `{"Step": "done"}`)
 	c.do("POST "+pg+"/update", `{"Set": {"backup": "offsite"}}`)
+	c.do("POST /skep/volume-defaults", `{"Set": {"max_pause": "20s"}}`)
+	c.get("/skep/volume-defaults", "/skep/volume-notes")
 	c.do("POST "+pg+"/backup", "")
 	c.await(pg, `"Answered":[1-9]`)
 	c.await(pg+"/backups", `"ID"`)

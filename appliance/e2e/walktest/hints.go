@@ -14,13 +14,14 @@ import (
 // problems returns the problems that skep status shows.
 func (w *walk) problems() ([]problem, error) { return get[[]problem](w, w.desk, "/skep/problems") }
 
-// naming returns the problems whose text has one of the names, except for two kinds that are no present fault.
+// naming returns the problems whose text has one of the names, except for the kinds that are no present fault.
 func (w *walk) naming(names ...string) []problem {
 	all, _ := w.problems() // a status that does not answer names nothing
 	return slices.DeleteFunc(all, func(p problem) bool {
 		ofThePast := p.Kind == "volume-failed-over"                                    // it stands for a day, and would excuse any fault meanwhile
 		onPurpose := p.Kind == "volume-shrinks" && strings.Contains(p.What, "_spool ") // the writers empty it
-		return ofThePast || onPurpose || !slices.ContainsFunc(names, func(name string) bool { return strings.Contains(p.String(), name) })
+		ofTheFuture := p.Kind == "volume-unprotected" || p.Kind == "backup-on-same-disk"
+		return ofThePast || onPurpose || ofTheFuture || !slices.ContainsFunc(names, func(name string) bool { return strings.Contains(p.String(), name) })
 	})
 }
 

@@ -26,7 +26,10 @@ func (l *loss) data() {
 		if !losesHome || !hasData {
 			continue
 		}
-		d := api.LostData{Type: "volume", Name: v.Name, Backup: lastGood(v.Backup)}
+		d := api.LostData{Type: "volume", Name: v.Name}
+		if !l.losesBackup(v) {
+			d.Backup = lastGood(v.Backup)
+		}
 		if c := l.newestCopy(v); c != nil {
 			d.Copy = time.Unix(0, c.Taken).UTC()
 		}
@@ -78,10 +81,18 @@ func (l *loss) localData(t *object.Task) (names []string) {
 	return names
 }
 
+// losesBackup reports whether a volume's last backup is on the disk of the lost node. The volume may have moved since.
+func (l *loss) losesBackup(v *object.Volume) bool {
+	last := v.Backup.Last
+	return last != nil && last.SameDisk && last.Node == volumes.NodeName(l.State, l.node.ID)
+}
+
 // stateBackup returns the instant of the newest good backup of the swarm's own state, or zero.
 func (l *loss) stateBackup() (newest time.Time) {
 	for b := range l.State.StateBackups.All() {
-		if taken := lastGood(b.Status); taken.After(newest) {
+		// The backups of the state do not say which disk they are on, but those of a volume with the same target do.
+		isLostToo := slices.ContainsFunc(slices.Collect(l.State.Volumes.All()), func(v *object.Volume) bool { return v.Target == b.ID && l.losesBackup(v) })
+		if taken := lastGood(b.Status); taken.After(newest) && !isLostToo {
 			newest = taken
 		}
 	}

@@ -208,6 +208,7 @@ func TestIfLost_SaysWhatThePlansDo(t *testing.T) {
 		"bare volume":          {[]setup{database(object.Volume{})}, `app waits: volume pg has no copy.*volume pg loses all`},
 		"vacant volume":        {[]setup{database(object.Volume{Vacant: ago(time.Minute)})}, `app recovers.*quorum\nunaffected`},
 		"backup":               {[]setup{database(object.Volume{Backup: object.BackupStatus{Last: backup}})}, `since its last backup, 9 hours ago`},
+		"backup on its disk":   {[]setup{database(object.Volume{Backup: object.BackupStatus{Last: &object.Backup{ID: "b", Node: "m1", SameDisk: true, Taken: backup.Taken}}})}, `pg loses all`},
 		"damaged backup":       {[]setup{database(object.Volume{Backup: object.BackupStatus{Last: backup, Damage: "a pack"}})}, `pg loses all`},
 		"copy":                 {[]setup{database(object.Volume{Copies: copies})}, `app waits: .*promote pg.*since its last copy, 40 seconds ago`},
 		"copy is down":         {[]setup{database(object.Volume{Copies: copies}), down("m3")}, `pg loses all`},

@@ -124,7 +124,7 @@ func (bp *backupPlanner) backupStep(v *object.Volume) step {
 // backupSettings returns the settings of a backup or a verification as one string. If they change, the running step is
 // cancelled and starts again. A user who corrects a command that hangs therefore does not have to wait for its timeout.
 func backupSettings(v *object.Volume, a action) string {
-	o := v.Options
+	o := rules.Effective(v)
 	if a == backup {
 		return fmt.Sprintf("%q", []string{v.Target, o["dump"], o["timeout"]})
 	}

@@ -31,9 +31,9 @@ func Foresee(s *store.Snapshot, lost string, missing map[string][]string, now ti
 		if v.Home != lost {
 			continue
 		}
-		if !p.usage.Protection(v).Failover {
-			// Without automatic failover, a volume leaves its lost node only if it has no data (vacant.go).
-			p.mover.restartVacantElsewhere(v)
+		// Without automatic failover, a volume leaves its lost node only if it has no data (vacant.go).
+		p.mover.restartVacantElsewhere(v)
+		if v.Home != lost || !p.usage.Protection(v).Failover {
 			continue
 		}
 		held[v.ID] = p.failovers.predictObstacle(p.failovers.groupWithHomes(v))

@@ -167,6 +167,7 @@ func TestPass_OnlyVacantVolumesLeaveALostNode(t *testing.T) {
 		"neither has data":          {twoVolumes{vacant: "pg wal"}, true},
 		"both have":                 {twoVolumes{wal: object.Volume{Vacant: ago(time.Minute)}}, false},
 		"the task has just started": {twoVolumes{vacant: "pg wal", ran: time.Second}, false},
+		"defaults do not count":     {twoVolumes{vacant: "pg wal", pg: object.Volume{Defaults: object.VolumeDefaults{New: true, DataSince: 1}, Copies: []object.VolumeCopy{{Node: "b"}}}}, true},
 		"a user wants copies":       {twoVolumes{vacant: "pg wal", pg: object.Volume{Options: map[string]string{"copies": "2"}}}, false},
 	} {
 		for _, v := range c.settle(t).drafts {

@@ -194,8 +194,11 @@ func (j *job) handsOver() bool {
 
 // copy runs one sync from the home to the job's node.
 func (j *job) copy(ctx context.Context, mode volumerpc.Mode, rate int64) (volumerpc.Result, error) {
-	o := rules.OptionsOf(j.v)
-	req := volumerpc.SyncRequest{Ref: j.ref, From: j.v.Home, To: j.node, Mode: mode, Rate: rate, MaxPause: o.MaxPause, MayShrink: o.MayShrink, Move: j.move}
+	usage := rules.NewUsage(j.snap)
+	req := volumerpc.SyncRequest{
+		Ref: j.ref, From: j.v.Home, To: j.node, Mode: mode, Rate: rate, Move: j.move,
+		MaxPause: usage.SyncPause(j.v, rules.OptionsOf(j.v).MaxPause), MayShrink: mayShrink(usage, j.v),
+	}
 	return j.nodes.Copy(ctx, req, j.progress)
 }
 

@@ -57,6 +57,7 @@ func newPass(s *store.Snapshot, d *disks, now time.Time) *pass {
 func (p *pass) decide() *store.Tx {
 	// All records are corrected first, because the decisions for a volume also read those of its group.
 	for _, v := range p.drafts {
+		p.usage.ApplyDefaults(v)
 		if !v.Removing && p.polled(v) {
 			p.reconciler.reconcile(v)
 		}
@@ -66,6 +67,7 @@ func (p *pass) decide() *store.Tx {
 			p.mover.advance(v)
 			p.mover.watchStartAfterMove(v)
 			p.mover.noteVacancy(v)
+			p.mover.noteFirstData(v)
 			p.mover.restartVacantElsewhere(v)
 			p.mover.followRestore(v)
 			p.mover.drain(v)

@@ -41,6 +41,8 @@ type world struct {
 	ending string
 	// unused leaves the record without a home.
 	unused bool
+	// unusedSpace has the free bytes of the nodes that report them. Their disks have 10,000.
+	unusedSpace map[string]int64
 	// more adds further objects.
 	more func(*testing.T, *storetest.Local)
 }
@@ -75,6 +77,9 @@ func (w *world) inventory(node string) (inv volumerpc.Inventory) {
 		inv.Free = 1 << 30
 	}
 	inv.Full = inv.Free == 0
+	if unused, ok := w.unusedSpace[node]; ok {
+		inv.Usable, inv.Unused = 10_000, unused
+	}
 	if w.ending == node {
 		inv.Shutdown = &rules.Shutdown{}
 	}

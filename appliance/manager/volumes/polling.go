@@ -75,7 +75,7 @@ func (p *pass) unplaced() (size int64, found bool) {
 				working++
 			}
 		}
-		if working < p.usage.Protection(v).Copies-1 || p.drained(v.Home) {
+		if working < p.usage.Protection(v).Standbys() || p.drained(v.Home) {
 			size += v.Size
 			found = true
 		}

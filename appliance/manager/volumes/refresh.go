@@ -206,7 +206,9 @@ func (j *job) sendBatch(ctx context.Context) (outcomes map[string]syncOutcome, e
 	// The largest goes first, so that the copies are from different points in time only for a short time.
 	batch := slices.Clone(j.batch)
 	slices.SortStableFunc(batch, func(a, b *object.Volume) int { return cmp.Compare(b.Size, a.Size) })
-	maxPause, rate := rules.NewUsage(j.snap).Limits(j.v)
+	usage := rules.NewUsage(j.snap)
+	maxPause, rate := usage.Limits(j.v)
+	maxPause = usage.SyncPause(j.v, maxPause)
 	req := volumerpc.SyncRequest{From: j.v.Home, To: j.node, Mode: volumerpc.Instant, MaxPause: maxPause, MaxIdle: j.maxIdle(maxPause)}
 	for _, v := range batch[1:] {
 		req.With = append(req.With, refOf(v))
@@ -215,7 +217,7 @@ func (j *job) sendBatch(ctx context.Context) (outcomes map[string]syncOutcome, e
 	for i, v := range batch {
 		req.Ref = refOf(v)
 		req.Rate = cmp.Or(rules.OptionsOf(v).Rate, rate)
-		req.MayShrink = rules.OptionsOf(v).MayShrink
+		req.MayShrink = mayShrink(usage, v)
 		if j.last {
 			req.Rate = 0
 			req.MaxPause = finalSyncPause

@@ -10,9 +10,9 @@ import (
 	rules "skep/store/volumes"
 )
 
-// A volume with the option copies has standbys: nodes that keep a regularly synced copy, so that the volume survives
-// the loss of its home node. This file chooses those nodes, and replaces them when they become unsuitable. refresh.go
-// runs the syncs.
+// A volume's standbys are nodes that keep a regularly synced copy, so that the volume survives the loss of its home
+// node. This file chooses those nodes, and replaces them when they become unsuitable. refresh.go runs the syncs, and
+// defaultcopy.go has the limits of a copy that no option asks for.
 //
 // Volumes that tasks mount together are a group, and get the same standbys. The choice is stored in each volume's list
 // Copies: an entry without an expiry time (Until) is a standby, and one with it is a spare copy that is deleted later.
@@ -56,7 +56,10 @@ func (cp *copier) chooseStandbys(v *object.Volume) {
 	for _, m := range group {
 		cp.noteOccupied(m)
 	}
-	want := cp.usage.Protection(v).Copies - 1
+	want := cp.usage.Protection(v).Standbys()
+	if cp.usage.Protection(v).DefaultCopy {
+		cp.dropCrowdingCopies(group)
+	}
 	chosen := cp.withSubstitutes(group, cp.suitableStandbys(group), want)
 	for len(chosen) < want {
 		node := cp.nextStandby(group, chosen)
@@ -182,6 +185,9 @@ func (e *evidence) standbyCandidates(group, needed []*object.Volume, chosen []st
 		if !lacksCopy || holdsOtherData {
 			return "it has a copy"
 		}
+		if e.usage.Protection(group[0]).DefaultCopy && !e.fitsDefaultCopy(group, n.ID) {
+			return "a copy would leave less than half of a disk free"
+		}
 		return e.whyCannotStore(needed, n)
 	})
 	return cs
@@ -236,11 +242,16 @@ func ensureCopy(v *object.Volume, node string) *object.VolumeCopy {
 
 // syncDue reports whether a standby copy should be synced now.
 func (cp *copier) syncDue(v *object.Volume, c *object.VolumeCopy) bool {
-	wait := cp.usage.Protection(v).Every
+	protection := cp.usage.Protection(v)
+	wait := protection.Every
 	if c.Error != "" {
 		wait = min(wait, syncRetry)
 	} else if c.Epoch != v.Epoch && v.NoFailover != "" {
 		return true // only a copy of the present epoch can take over
+	} else if protection.DefaultCopy {
+		// The first sync follows the first write, so it may show a database that is still being set up. The delay grows with
+		// the age of the data. A volume of the group that has none leaves the timing to the others.
+		wait = min(wait, max(syncRetry, time.Unix(0, c.Tried).Sub(time.Unix(0, v.Defaults.DataSince))))
 	} else if c.Files == 0 {
 		// The copy may be empty only because the first sync, or a move, came before the task's first write, so it is synced
 		// sooner. (A copy that a move has left is not measured, and also shows no files.) The delay grows with the volume's

@@ -34,16 +34,17 @@ const (
 	vacantLife = vacantStep + 2*time.Minute
 )
 
-// mayBeVacant reports whether v's home has no data, and no user has asked to protect what it will get.
+// mayBeVacant reports whether v's home has no data, and no user has asked to protect what it will get. Defaults
+// do not count: they apply to every volume that an image declares, and must not make its service wait.
 func (mv *mover) mayBeVacant(v *object.Volume) bool {
 	home := mv.openHome(v)
 	mayHaveData := home == nil || (!home.Vacant && !mv.isInRelease(v, home))
 	if mayHaveData {
 		return false
 	}
-	// The spare copy that a move leaves for a day does not count. It is set aside if the volume starts again.
-	isUnprotected := v.Target == "" && len(standbyNodes([]*object.Volume{v})) == 0
-	return isUnprotected && len(mv.usage.Users(v)) > 0 && mv.usage.Protection(v).Copies < 2
+	// A copy that nobody asked for is set aside if the volume starts again.
+	getsAskedCopies := !mv.usage.Uncopied(v) && slices.ContainsFunc(mv.group(v), rules.AsksForCopies)
+	return v.Options["backup"] == "" && !getsAskedCopies && len(mv.usage.Users(v)) > 0
 }
 
 // isInRelease reports whether the home has only files that a deploy uploaded, and that v's services can put there
@@ -118,7 +119,7 @@ func (mv *mover) restartVacantElsewhere(v *object.Volume) {
 		troubled := m.Error != "" || m.Rival != ""
 		changes := m.Move != nil || m.Removing || troubled
 		stillVacant := recent && !changes && m.Home == v.Home
-		isProtected := m.Target != "" || rules.OptionsOf(m).Copies > 1
+		isProtected := m.Options["backup"] != "" || rules.AsksForCopies(m)
 		return !stillVacant || isProtected
 	}
 	if slices.ContainsFunc(group, mayHaveData) || len(mv.wantedTasks(group)) == 0 {

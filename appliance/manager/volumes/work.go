@@ -51,7 +51,7 @@ type failure struct {
 // pause returns the delay before a failed step is retried. v may be nil.
 func (f failure) pause(v *object.Volume) time.Duration {
 	// A user who has changed the options wants to see whether that has helped.
-	sameOptions := v != nil && maps.Equal(f.options, v.Options)
+	sameOptions := v != nil && maps.Equal(f.options, rules.Effective(v))
 	if f.froze > 0 && sameOptions {
 		return pace.Backoff{First: min(f.every, syncRetry), Max: maxSyncRetry}.After(f.froze - 1)
 	}
@@ -203,7 +203,7 @@ func (ctl *controller) noteOutcome(j *job, err error) {
 	routineSync := j.action == refresh && !j.last
 	if routineSync && !errdefs.IsUnavailable(err) {
 		f.froze = ctl.failed[j.step].froze + 1
-		f.options = j.v.Options
+		f.options = rules.Effective(j.v)
 		f.every = rules.NewUsage(j.snap).Protection(j.v).Every
 	}
 	ctl.failed[j.step] = f

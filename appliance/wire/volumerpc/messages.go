@@ -88,6 +88,9 @@ type Inventory struct {
 	// Free is the room for volumes in bytes. Full is set if even the node's reserve is running out.
 	Free int64
 	Full bool `json:",omitzero"`
+	// Usable is the size of the disk without the blocks that nobody may use, and Unused the part of it that is free, or
+	// has only data that the node deletes when it needs the space. Version 1.2.0 reports neither.
+	Usable, Unused int64 `json:",omitzero"`
 	// Aside has the names of the volumes of which the node has set files aside.
 	Aside []string `json:",omitzero"`
 	// AsideLineages has the lineages of those files, by the ID that their volume had.

@@ -82,7 +82,9 @@ func unreliableBackups(f problems.Facts, v *api.Volume) (all []problems.Problem)
 	}
 	// A backup can also lack data without having shrunk, for example if it has always been empty.
 	reportedAsEmptied := b.Emptied && b.Last != nil && b.Last.Flaw == object.FlawEmpty
-	if why, remedy := b.Last.Gap(); why != "" && !reportedAsEmptied {
+	// The swarm's default target also gets the volumes that an image declares and never uses.
+	isUnused := v.Defaults["backup"] != "" && b.Last != nil && b.Last.Flaw == object.FlawEmpty
+	if why, remedy := b.Last.Gap(); why != "" && !reportedAsEmptied && !isUnused {
 		all = append(all, problems.New(problems.BackupLacksData, v.Name, why).WithDetails(remedy, api.AcceptGap(v.Name)).
 			WithHint("skep volume backups --wide "+v.Name))
 	}

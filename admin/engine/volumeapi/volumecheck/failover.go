@@ -1,6 +1,7 @@
 package volumecheck
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -38,7 +39,7 @@ func failovers(f problems.Facts, v *api.Volume) (all []problems.Problem) {
 	case status == nil || !v.HomeUp || v.Restarting:
 	case len(status.Uncopied) > 0:
 		// That does not pass by itself, so it gets no grace. Only the volume that asks for a failover reports it.
-		if strings.TrimSpace(v.Options["failover"]) == "auto" {
+		if strings.TrimSpace(cmp.Or(v.Options["failover"], v.Defaults["failover"])) == "auto" {
 			all = append(all, problems.New(problems.VolumeCannotFailOver, v.Name, "volume "+status.Uncopied[0]+" of the same tasks has copies: 1").WithSince(status.NotReadySince).
 				WithDetails("if its home node is lost now, its tasks wait until you run 'skep volume promote "+v.Name+"'").
 				WithHint(api.CopyHint(status.Uncopied)+"  # keeps a standby copy of that data, too"))

@@ -21,7 +21,7 @@ import (
 const copyGrace = time.Minute
 
 // Problems returns those of the swarm volumes. It checks nothing without a leader: the nodes' states are then unknown.
-func Problems(f problems.Facts, _ *store.Snapshot) (all []problems.Problem) {
+func Problems(f problems.Facts, s *store.Snapshot) (all []problems.Problem) {
 	if f.Stale {
 		return nil
 	}
@@ -44,6 +44,10 @@ func Problems(f problems.Facts, _ *store.Snapshot) (all []problems.Problem) {
 			all = append(all, unmovable(f, v))
 		}
 		all = slices.Concat(all, missingTarget(v), failovers(f, v))
+	}
+	if len(f.Volumes) > 0 {
+		found, _ := unprotected(s, f.Now)
+		all = append(all, found...)
 	}
 	return all
 }

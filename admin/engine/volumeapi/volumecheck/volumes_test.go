@@ -12,12 +12,13 @@ import (
 	"skep/admin/api"
 	"skep/admin/problems"
 	"skep/admin/problems/problemstest"
+	"skep/store"
 	"skep/store/object"
 )
 
 func withVolume() problems.Facts {
 	f := problemstest.Well()
-	f.Checks = append(f.Checks, func(f problems.Facts) []problems.Problem { return Problems(f, nil) })
+	f.Checks = append(f.Checks, func(f problems.Facts) []problems.Problem { return Problems(f, store.New().Snapshot()) })
 	f.Volumes = []api.Volume{{
 		Name: "pg", Home: "wrk1", HomeID: f.Nodes[0].ID, HomeUp: true, Users: []string{"db"}, Standbys: 1, Every: time.Minute,
 		Copies: []api.VolumeCopy{{Node: "wrk2", Up: true, Standby: true, Taken: problemstest.Now().Add(-3 * time.Minute)}},

@@ -1,0 +1,66 @@
+package migration
+
+import (
+	"encoding/json"
+	"maps"
+	"strings"
+
+	"skep/store/object"
+)
+
+// volumeLabel holds a [loweredVolume] as JSON. Version 1.2.0 keeps the labels of a volume, and ignores this one.
+const volumeLabel = "io.skep.protection"
+
+// loweredVolume has what level 6 cannot store in the fields of a volume.
+type loweredVolume struct {
+	object.VolumeDefaults
+	// SameDisk is the ID of the last backup if that is on the volume's own disk. A leader of 1.2.0 may have made another since.
+	SameDisk string `json:",omitzero"`
+	// AddedCopies is set if the option copies is there only for 1.2.0, which cannot read every or failover without it.
+	AddedCopies bool `json:",omitzero"`
+}
+
+func lowerVolume(v *object.Volume) *object.Volume {
+	_, hasCopies := v.Options["copies"]
+	_, hasEvery := v.Options["every"]
+	impliesCopies := hasEvery || strings.TrimSpace(v.Options["failover"]) == "auto"
+	extra := loweredVolume{VolumeDefaults: v.Defaults, AddedCopies: impliesCopies && !hasCopies}
+	if last := v.Backup.Last; last != nil && last.SameDisk {
+		extra.SameDisk = last.ID
+	}
+	if extra == (loweredVolume{}) {
+		return v
+	}
+	v = object.Copy(v)
+	v.Defaults = object.VolumeDefaults{}
+	if extra.SameDisk != "" {
+		v.Backup.Last.SameDisk = false
+	}
+	if extra.AddedCopies {
+		v.Options["copies"] = "2"
+	}
+	text, _ := json.Marshal(extra) // it has only plain values
+	v.Labels = maps.Collect(maps.All(v.Labels))
+	v.Labels[volumeLabel] = string(text)
+	return v
+}
+
+func raiseVolume(v *object.Volume) {
+	text, isLowered := v.Labels[volumeLabel]
+	var extra loweredVolume
+	if !isLowered || v.Defaults != (object.VolumeDefaults{}) || json.Unmarshal([]byte(text), &extra) != nil {
+		return
+	}
+	delete(v.Labels, volumeLabel)
+	if len(v.Labels) == 0 {
+		v.Labels = nil
+	}
+	v.Defaults = extra.VolumeDefaults
+	if last := v.Backup.Last; last != nil && extra.SameDisk != "" {
+		last.SameDisk = last.ID == extra.SameDisk
+	}
+	// Another number is one that a user has set through a manager of 1.2.0.
+	if extra.AddedCopies && v.Options["copies"] == "2" {
+		delete(v.Options, "copies")
+	}
+}
