@@ -72,7 +72,7 @@ func newSiteReader(t *testing.T) *siteReader {
 	pebble := pebbletest.Start(t, pebbletest.Config{Address: r.laptop.Addr, Within: r.laptop.DoInNetwork})
 	pebble.SetAddresses(t, site, netip.MustParseAddr(siteMachines["mgr1"]))
 	r.CreateBucket("offsite.env")
-	r.Save("compose.yaml", stack)
+	r.saveStack("backup: offsite")
 	r.Save("roots.pem", string(pebble.Root(t)))
 	r.Save("pebble.pem", string(pebble.ServerRoot))
 	phone := r.Listen("8090")
@@ -95,6 +95,11 @@ func newSiteReader(t *testing.T) *siteReader {
 		r.switchOn(name, address)
 	}
 	return r
+}
+
+// saveStack writes the page's Compose file with options for its volume, because the released image has no default options.
+func (r *siteReader) saveStack(options string) {
+	r.Save("compose.yaml", strings.Replace(r.File("compose.yaml"), "pg: {}", "pg: {driver: skep, driver_opts: {"+options+"}}", 1))
 }
 
 // switchOn writes a machine's disk with its node file, and starts it.
@@ -175,8 +180,9 @@ func (r *siteReader) grow() {
 	r.once("3 managers", add.Replace(r.Take("node add"))+" --timeout 5m")
 	r.next("address add", "")
 	r.repoint()
-	r.Save("compose.yaml", strings.Replace(r.Edited("compose.yaml", "driver_opts"), "failover: auto, ", "", 1)) // the released image gets it after its update
-	r.next("stack deploy", "")
+	r.Take("volume defaults")
+	r.saveStack("copies: 2, every: 1m, backup: offsite") // the released image gets failover after its update
+	r.once("", "skep stack deploy --detach=false shop")
 	r.next("service rebalance", "")
 	r.machines[r.asked].well(r.on(r.asked, "skep status"))
 }
@@ -192,6 +198,7 @@ func (r *siteReader) deploy() {
 	}
 	r.once("Loaded", "skep load -q -i "+pagetest.PostgresArchive(r.t, r.Find(stack, `image: (\S+)`), patient))
 	r.next("secret create offsite", "")
+	r.Take("volume defaults")
 	r.next("secret create db_password", "")
 	r.next("stack deploy", "")
 	r.visit()

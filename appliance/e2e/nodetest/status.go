@@ -69,10 +69,17 @@ func (n *Node) AwaitNamed(tb testing.TB, pattern string) string {
 	return all[slices.IndexFunc(all, want.MatchString)]
 }
 
-// AwaitWell waits until the node names no problem.
+// IsOfTheRig reports whether a problem is caused by the tests' setup: their backup targets are directories on the one
+// disk that all nodes share.
+func IsOfTheRig(problem string) bool {
+	return strings.Contains(problem, " and its backups are on the same disk ")
+}
+
+// AwaitWell waits until the node names no problem, except for those of the rig.
 func (n *Node) AwaitWell(tb testing.TB) {
 	tb.Helper()
-	if _, err := n.AwaitProblems(Timeout, func(all []string) bool { return len(all) == 0 }); err != nil {
+	isWell := func(all []string) bool { return len(slices.DeleteFunc(slices.Clone(all), IsOfTheRig)) == 0 }
+	if _, err := n.AwaitProblems(Timeout, isWell); err != nil {
 		tb.Fatal(err)
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"io"
 	"net/http"
 	"net/netip"
+	"os"
 	"strconv"
 	"strings"
 	"sync"
@@ -136,6 +137,7 @@ func (w *walk) deploy() {
 	w.Save("compose.yaml", w.stack)
 	w.onLaptop("notify add")
 	w.onLaptop("secret create offsite")
+	w.onLaptop("volume defaults")
 	w.onLaptop("secret create db_password")
 	w.onLaptop("stack deploy")
 	w.awaitPage(w.manager.Addr, "https://"+w.site+"/", `visit \d`)
@@ -143,6 +145,10 @@ func (w *walk) deploy() {
 	w.Find(w.onLaptop("curl"), `(visit \d)`)
 	w.manager.AwaitWell(w.tb)
 	w.skep("volume backup shop_pg") // as the schedule does at night
+	if os.Getenv("SKEP_WEED") == "none" {
+		w.manager.AwaitNamed(w.tb, "volume shop_pg and its backups are on the same disk") // a directory stands in for the bucket
+		return
+	}
 	w.Find(w.Shell(w.manager, "skep status --check && skep status --if-lost"), `(volume shop_pg: the changes since its last backup)`)
 }
 
@@ -153,10 +159,8 @@ func (w *walk) grow() {
 	w.onLaptop("address add")
 	w.pebble.SetAddresses(w.tb, w.site, w.floating)
 	w.pebble.SetAddresses(w.tb, "www.example.com", w.floating) // the README's site
-	w.stack = w.Edited("compose.yaml", "driver_opts")
-	w.Save("compose.yaml", w.stack)
 	w.keepsVisits(func() {
-		w.onLaptop("stack deploy")
+		w.onLaptop("volume defaults")
 		w.Find(w.onLaptop("service rebalance"), `(moved 1 task)`)
 	})
 	w.manager.AwaitWell(w.tb)

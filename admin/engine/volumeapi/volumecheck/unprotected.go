@@ -20,7 +20,7 @@ import (
 // Data that has neither a copy nor a backup on another disk is lost with its disk. That is a problem, except where an
 // alert would only punish an upgrade or a first try. It is then a note, which fails no check and stops no heartbeat:
 //
-//   - for data from before version 1.3.0, to which local volumes count, since a new volume of a single task is a swarm volume;
+//   - for data from version 1.2.0 or earlier, which includes local volumes, since a new volume of a single task is a swarm volume;
 //   - on a single node without a backup target;
 //   - while a first copy or backup can still be expected.
 

@@ -82,13 +82,6 @@ func (p *Page) File(name string) string {
 	return p.Find(p.text, "(?s)\n(# "+name+"\n.*?)```")
 }
 
-// Edited returns a YAML file that the page shows, with the last value that the page gives a key.
-func (p *Page) Edited(name, key string) string {
-	p.tb.Helper()
-	file, line := p.File(name), "("+key+": [^\n]*)"
-	return strings.Replace(file, p.Find(file, line), p.Find(p.text, "(?s).*"+line), 1)
-}
-
 // Save writes a file where the reader works.
 func (p *Page) Save(name, text string) {
 	p.tb.Helper()

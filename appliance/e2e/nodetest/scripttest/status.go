@@ -48,11 +48,12 @@ func cmdWell(ts *testscript.TestScript, neg bool, args []string) {
 	if neg {
 		ts.Fatalf("usage: well [-but REGEXP] [NAME...]")
 	}
-	stands := func(string) bool { return false }
+	stands := nodetest.IsOfTheRig
 	if len(args) > 1 && args[0] == "-but" {
 		but, err := regexp.Compile(args[1])
 		ts.Check(err)
-		stands, args = but.MatchString, args[2:]
+		stands = func(problem string) bool { return but.MatchString(problem) || nodetest.IsOfTheRig(problem) }
+		args = args[2:]
 	}
 	for _, n := range nodesCalled(ts, args) {
 		_, err := n.AwaitProblems(nodetest.Timeout, func(all []string) bool { return len(slices.DeleteFunc(slices.Clone(all), stands)) == 0 })
