@@ -334,6 +334,28 @@ func TestVolumes_TargetsAreTriedAndForAdmins(t *testing.T) {
 	}
 }
 
+func TestVolumeDefaults_TryTheirTargetAndKeepItsSecret(t *testing.T) {
+	const set = "POST /skep/volume-defaults"
+	w := newVolumeSwarm(t)
+	w.target("offsite", "right", "")
+	w.target("typo", "wrong", "")
+	w.do(set, `{"Set":{"backup":"typo"}}`, "cannot use the backup target typo")
+	w.do(set, `{"Set":{"keep":"3"}}`, "needs the option backup")
+	w.do(set, `{"Remove":["backup"]}`, "no default")
+	w.put(withMounts("db", 1, swarmMount("pg", "keep=3")), "needs the option backup")
+
+	w.do(set, `{"Set":{"backup":"offsite","failover":"auto"}}`, "")
+	w.put(withMounts("db", 1, swarmMount("pg", "keep=3", "copies=1")), "")
+	w.wantOptions("pg", "keep=3", "copies=1")
+	w.put(withMounts("shards", 2, swarmMount("pg-{{.Task.Slot}}", "keep=3")), "needs the option backup")
+	w.do("DELETE /secrets/offsite", "", "is the default backup target")
+
+	// The service can still be edited when the default that it relied on is gone.
+	w.do(set, `{"Remove":["backup"]}`, "")
+	w.put(withMounts("db", 0, swarmMount("pg", "keep=3", "copies=1")), "")
+	w.do("DELETE /secrets/offsite", "", "")
+}
+
 func TestVolumes_StackPlanKnowsItsEarlierSteps(t *testing.T) {
 	w := newVolumeSwarm(t)
 	w.target("shop_offsite", "right", "")
@@ -426,16 +448,16 @@ func TestVolumes_KeepOptionsThatNoMountNamed(t *testing.T) {
 	w.do("DELETE /services/reader", "", "")
 	w.wantOptions("pg", "max_pause=10s", "backup=offsite", "copies=3", "every=1m")
 
-	if reply := change(""); !strings.Contains(reply, "copies goes from 3 to 1") {
+	if reply := change(""); !strings.Contains(reply, "copies goes from 3 to 2") {
 		t.Errorf("the copies end, and the reply is %s", reply)
 	}
-	w.wantOptions("pg", "backup=offsite")
+	w.wantOptions("pg", "backup=offsite", "every=1m")
 	change("", "backup=offsite")
 	w.do("POST /skep/volumes/pg/update", `{"Set":{"keep":"3"}}`, "")
 	if reply := change("&rollback=previous"); !strings.Contains(reply, "the backups of volume pg stop, and so do the backups of the swarm's state") {
 		t.Errorf("the backups end, and the reply is %s", reply)
 	}
-	w.wantOptions("pg")
+	w.wantOptions("pg", "every=1m")
 }
 
 func TestVolumes_AreSharedByTheServicesOfOneFile(t *testing.T) {
@@ -500,7 +522,7 @@ func TestVolumes_StackPlanAdmitsAReaderAfterTwoWriters(t *testing.T) {
 
 func TestVolumes_StackPlanWarnsWhenCopiesOfASharedVolumeEnd(t *testing.T) {
 	w := newVolumeSwarm(t)
-	for name, m := range map[string]mount.Mount{"shop_db": swarmMount("shop_pg", "copies=2"), "shop_web": readOnly(swarmMount("shop_pg", "copies=2"))} {
+	for name, m := range map[string]mount.Mount{"shop_db": swarmMount("shop_pg", "copies=3"), "shop_web": readOnly(swarmMount("shop_pg", "copies=3"))} {
 		spec := withMounts(name, 1, m)
 		spec.Labels = map[string]string{volumes.StackLabel: "shop"}
 		w.put(spec, "")
