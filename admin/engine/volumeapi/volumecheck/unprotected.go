@@ -82,16 +82,16 @@ func needsProtection(s *store.Snapshot, usage *volumes.Usage, v *object.Volume) 
 	if !isAtRest || !volumes.Up(s, v.Home) || s.Rehearsal() {
 		return false
 	}
-	hasData := v.Files > 0
+	hasData := v.Files > 0 && v.Vacant == 0
 	if v.Defaults.New {
 		// The leader may not have seen the data yet when a backup is made right after a deploy.
-		last := v.Backup.Last
-		hasData = v.Defaults.DataSince != 0 || v.Vacant == 0 && last != nil && last.Size > 0
+		backupHasData := v.Backup.Last != nil && v.Backup.Last.Size > 0 && v.Vacant <= 0
+		hasData = backupHasData || v.Defaults.DataSince != 0 && v.Vacant == 0
 	}
 	isAnywhere := func(u volumes.User) bool { return labelspec.DataAnywhere(u.Service.Spec.Labels)(v.Name) }
 	// The replicas of a service with a volume for each slot are each other's copies.
 	isReplicated := v.Defaults.PerSlot
-	return hasData && v.Vacant == 0 && !isReplicated && !slices.ContainsFunc(usage.Users(v), isAnywhere)
+	return hasData && !isReplicated && !slices.ContainsFunc(usage.Users(v), isAnywhere)
 }
 
 // isCopied reports whether a volume has a recent standby copy, or is getting its first.
