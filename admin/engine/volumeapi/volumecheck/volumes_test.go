@@ -172,7 +172,7 @@ func TestFind_AHomeThatHasLeftIsNotExpectedBack(t *testing.T) {
 	f := withVolume()
 	f.Volumes[0].HomeUp = false
 	f.Nodes[0].Status = swarm.NodeStatus{State: swarm.NodeStateDown, Message: string(object.NodeLeft)}
-	if got := fmt.Sprint(Problems(f, nil)); strings.Contains(got, "comes back") || !strings.Contains(got, "wrk1 has left the swarm") {
+	if got := fmt.Sprint(Problems(f, store.New().Snapshot())); strings.Contains(got, "comes back") || !strings.Contains(got, "wrk1 has left the swarm") {
 		t.Error(got)
 	}
 }
@@ -182,7 +182,7 @@ func TestFind_TheLossOfAFailoverLastsUntilTheLeaseHasEnded(t *testing.T) {
 	copied := problemstest.Now().Add(-time.Minute)
 	fenced := copied.Add(20 * time.Second)
 	f.Volumes[0].LastFailover = &api.Failover{At: f.Now, From: "wrk3", LostFrom: copied, LostUntil: copied.Add(time.Millisecond), Fenced: fenced}
-	if got := fmt.Sprint(Problems(f, nil)); !strings.Contains(got, "between "+timestamp(copied)+" and "+timestamp(fenced)) {
+	if got := fmt.Sprint(Problems(f, store.New().Snapshot())); !strings.Contains(got, "between "+timestamp(copied)+" and "+timestamp(fenced)) {
 		t.Error(got)
 	}
 }
