@@ -75,7 +75,8 @@ func (u *Usage) ApplyDefaults(v *object.Volume) {
 		v.Backup.Since = 0
 	}
 	// The API has resolved a volume's own target. The default is the full name of a secret.
-	if v.Options["backup"] == "" && v.Target != now["backup"] {
+	followsDefault := v.Options["backup"] == "" && (before["backup"] != "" || now["backup"] != "")
+	if followsDefault && v.Target != now["backup"] {
 		v.Target = now["backup"]
 		v.Backup = object.BackupStatus{Asked: v.Backup.Asked, Answered: v.Backup.Asked}
 	}
