@@ -78,7 +78,7 @@ func awaitStarts(ctx context.Context, ix *index, volume string, visits []*volume
 // awaitFrozen repeats holdFrozen until the processes halt, or ctx ends. A stop gets its turn between two tries.
 func (c *instance) awaitFrozen(ctx context.Context, table *procs.Table) (thaw func() error, err error) {
 	for {
-		thaw, err = c.holdFrozen(table)
+		thaw, err = c.holdFrozen(ctx, table)
 		if !errors.Is(err, procs.ErrRestless) || ctx.Err() != nil {
 			return thaw, err
 		}
@@ -86,7 +86,7 @@ func (c *instance) awaitFrozen(ctx context.Context, table *procs.Table) (thaw fu
 }
 
 // holdFrozen freezes a container until thaw is called.
-func (c *instance) holdFrozen(table *procs.Table) (thaw func() error, err error) {
+func (c *instance) holdFrozen(ctx context.Context, table *procs.Table) (thaw func() error, err error) {
 	f := &c.frost
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -94,7 +94,7 @@ func (c *instance) holdFrozen(table *procs.Table) (thaw func() error, err error)
 		return nil, errkind.Errorf(errdefs.ErrConflict, "container %.12s is stopping", c.id)
 	}
 	if f.over == nil {
-		if err = table.Hold(c.id, c.Status().Paused); err != nil {
+		if err = table.Hold(ctx, c.id, c.Status().Paused); err != nil {
 			table.Release(c.id, c.Status().Paused)
 			return nil, err
 		}

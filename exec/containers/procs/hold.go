@@ -1,24 +1,32 @@
 package procs
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
+	"time"
 
 	"github.com/opencontainers/cgroups"
+
+	"skep/store/pace"
 )
 
 // heldFile is in the run directory of a container that the node has frozen for a snapshot. It has
 // the path of the container's freezer, unless a user has paused the container, too.
 const heldFile = "frozen"
 
-// ErrRestless is the error for processes that have not come to a halt, and run again. A process that waits for its disk
-// cannot be frozen, and with cgroup v1 the library gives it only a quarter of a second.
+// haltTime is how long one try to freeze a container takes at most.
+const haltTime = 250 * time.Millisecond
+
+// ErrRestless is the error for processes that have not come to a halt. A process that waits for its disk cannot be frozen.
 var ErrRestless = errors.New("a process cannot be interrupted, perhaps because it waits for a slow disk")
 
-// Hold freezes a container, and notes that no user has asked for it.
-func (t *Table) Hold(id string, paused bool) error {
+// Hold freezes a container, and notes that no user has asked for it. It gives up when ctx ends. After an error, too, the
+// caller must call [Table.Release].
+func (t *Table) Hold(ctx context.Context, id string, paused bool) error {
 	m, err := t.cgroupManager(id)
 	if err == nil {
 		dir := m.Path("freezer")
@@ -28,15 +36,34 @@ func (t *Table) Hold(id string, paused bool) error {
 		err = os.WriteFile(t.heldPath(id), []byte(dir), 0o600)
 	}
 	if err == nil {
-		err = m.Freeze(cgroups.Frozen)
-	}
-	if err != nil && err.Error() == "unable to freeze" { // the library has no value for this error
-		err = ErrRestless
+		err = halt(ctx, m.Path("freezer"))
 	}
 	if err != nil {
 		return fmt.Errorf("freeze container %.12s: %w", id, err)
 	}
 	return nil
+}
+
+// halt freezes a cgroup. The library would wait up to ten seconds for one process, while the others are frozen already.
+func halt(ctx context.Context, dir string) error {
+	control, frozen, status, halted := "freezer.state", "FROZEN", "freezer.state", "FROZEN"
+	if cgroups.IsCgroup2UnifiedMode() {
+		control, frozen, status, halted = "cgroup.freeze", "1", "cgroup.events", "frozen 1"
+	}
+	ctx, cancel := context.WithTimeout(ctx, haltTime)
+	defer cancel()
+	for {
+		// With cgroup v1, a process that is forked meanwhile may need another write.
+		if err := cgroups.WriteFile(dir, control, frozen); err != nil {
+			return err
+		}
+		if text, err := cgroups.ReadFile(dir, status); err != nil || strings.Contains(text, halted) {
+			return err
+		}
+		if pace.Pause(ctx, 200*time.Microsecond) != nil {
+			return ErrRestless
+		}
+	}
 }
 
 // Release undoes [Table.Hold], also that of an earlier run of the node. A container that a user has
