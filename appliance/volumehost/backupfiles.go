@@ -17,11 +17,10 @@ import (
 // A backup of files has three steps, so that it shows one instant and yet needs no second copy of the volume:
 //
 //  1. While the tasks run, the idle files go straight from the home into a draft in the repository.
-//  2. A snapshot copies the other files to a partial mirror, and confirms in the freeze that the idle ones are unchanged.
+//  2. A snapshot copies the other files to the mirror, and confirms in the freeze that the idle ones are unchanged.
 //  3. The backup takes the idle files from the draft, and reads the others from the mirror.
 //
-// Nothing that happens to the home after the freeze can therefore disturb it. A volume with standby copies has a mirror
-// of all files anyway, and skips the first step.
+// Nothing that happens to the home after the freeze can therefore disturb it.
 
 const (
 	// draftPasses is the most passes of the first step. Another follows while the last has skipped more than fewBytes,
@@ -32,9 +31,9 @@ const (
 
 // attempt backs up the members that have not failed yet.
 func (b *backups) attempt(ctx context.Context, set backupSet) {
-	idleSince := map[string]time.Time{}
+	idle := map[string]treesync.Idle{}
 	for _, m := range set.working() {
-		m.err = b.prepare(ctx, m, idleSince)
+		m.err = b.prepare(ctx, m, idle)
 	}
 	working := set.working()
 	if len(working) == 0 {
@@ -45,7 +44,7 @@ func (b *backups) attempt(ctx context.Context, set backupSet) {
 		m.err = b.noteSaved(m, s, err)
 		return
 	}
-	views, taken, err := b.snapshot(ctx, working, idleSince, set[0].MaxPause)
+	views, taken, err := b.snapshot(ctx, working, idle, set[0].MaxPause)
 	for _, view := range views {
 		defer view.Close()
 	}
@@ -71,8 +70,8 @@ func (b *backups) attempt(ctx context.Context, set backupSet) {
 	}
 }
 
-// prepare sets a member's options, and makes the first step if the member uses a partial mirror. It then adds it to idleSince.
-func (b *backups) prepare(ctx context.Context, m *member, idleSince map[string]time.Time) error {
+// prepare sets a member's options, and makes the first step unless the member is dumped. It then adds it to idle.
+func (b *backups) prepare(ctx context.Context, m *member, idle map[string]treesync.Idle) error {
 	src, err := b.sourceOf(ctx, m.home, m.BackupRequest)
 	if err != nil {
 		return err
@@ -81,17 +80,13 @@ func (b *backups) prepare(ctx context.Context, m *member, idleSince map[string]t
 	if m.Dump != "" {
 		return nil
 	}
-	m.partial = m.Uncopied || b.mirrors.opened(m.ID) == nil
-	err = b.lanes.run(ctx, m.ID, mirroring, false, func(ctx context.Context) error { return b.mirrors.dropUnused(ctx, m.ID, m.partial, m.Uncopied) })
-	if err != nil || !m.partial {
-		return err
-	}
 	boot, err := os.ReadFile("/proc/sys/kernel/random/boot_id")
 	if err != nil {
 		return err
 	}
 	m.opts.Boot = fmt.Sprintf("%.8s", boot)
-	idleSince[m.ID], err = m.draft(ctx)
+	since, err := m.draft(ctx)
+	idle[m.ID] = treesync.Idle{Since: since, ForCopy: !m.Uncopied}
 	if errors.Is(err, restic.ErrDamaged) {
 		return nil // The third step repairs or reports that, and reads the idle files itself.
 	}
@@ -121,17 +116,17 @@ func (m *member) draft(ctx context.Context) (idleSince time.Time, err error) {
 }
 
 // snapshot takes one snapshot of all members, and returns their views by ID. The caller closes them, also after an error.
-func (b *backups) snapshot(ctx context.Context, set backupSet, idleSince map[string]time.Time, maxPause time.Duration) (views map[string]*treesync.View, taken time.Time, err error) {
+func (b *backups) snapshot(ctx context.Context, set backupSet, idle map[string]treesync.Idle, maxPause time.Duration) (views map[string]*treesync.View, taken time.Time, err error) {
 	views = map[string]*treesync.View{}
 	err = b.lanes.onHomes(ctx, set.refs(), mirroring, nil, func(ctx context.Context, homes []volumes.Held) (err error) {
-		if taken, err = b.mirrors.snapshotAll(ctx, homes, idleSince, maxPause); err != nil {
+		if taken, err = b.mirrors.snapshotAll(ctx, homes, idle, maxPause); err != nil {
 			if errors.Is(err, treesync.ErrNoRoom) {
 				err = fmt.Errorf("%w. A backup needs space for a second copy of the files that change, and a second inode for every file: enlarge the disk, or use the 'dump' option if the volume holds a database", err)
 			}
 			return err
 		}
 		for _, m := range set {
-			view, err := b.mirrors.openedAs(mirrorKey{m.ID, m.partial}).View(ctx)
+			view, err := b.mirrors.opened(m.ID).View(ctx)
 			if err != nil {
 				return err
 			}

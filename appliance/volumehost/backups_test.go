@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -65,14 +66,25 @@ func TestBackup_KeepsItsInstantAndDelaysNoCopy(t *testing.T) {
 	ctx, req := t.Context(), backupRequest(t)
 	big, path := bytes.Repeat([]byte("0123456789"), 1<<20), filepath.Join(a.Path("pg"), "big")
 	_, err := c.Copy(ctx, syncRequest(1, "a", "b", volumerpc.Instant), nil) // The backup shares the mirror of the copies.
-	must(t, err, os.WriteFile(path, big, 0o600))
+	must(t, err)
+	var frozen atomic.Bool
+	a.freeze = func(context.Context) error {
+		if frozen.Swap(true) {
+			return nil
+		}
+		return os.WriteFile(path, big, 0o600) // too late for the draft, so the backup reads it from the mirror
+	}
 	withoutWire(t, &req)
 	copyMeanwhile := sync.OnceValue(func() error {
 		changed := errors.Join(os.WriteFile(path, make([]byte, 7<<20), 0o600), os.Remove(filepath.Join(a.Path("pg"), "f")))
 		_, err := c.Copy(ctx, syncRequest(1, "a", "b", volumerpc.Instant), nil)
 		return errors.Join(changed, err)
 	})
-	req.Progress = func(_, _ int64) { _ = copyMeanwhile() } // after the first chunk of the first file
+	req.Progress = func(_, _ int64) { // after the first chunk of the first file
+		if frozen.Load() {
+			_ = copyMeanwhile()
+		}
+	}
 	made, err := a.host.Backup(ctx, req)
 	must(t, err)
 	if held, _ := b.Slot(at(1).ID, volumes.Copy); held.Taken <= made.Taken {

@@ -37,8 +37,6 @@ type member struct {
 	// repo is nil if it could not be opened.
 	repo *restic.Repository
 	opts restic.Options
-	// partial is set if the last attempt has used a partial mirror.
-	partial bool
 	// made is the last backup of this request, and err the failure of the last attempt.
 	made *object.Backup
 	err  error
@@ -149,8 +147,6 @@ func (set backupSet) removeObstacles(ctx context.Context) (retry bool) {
 		switch {
 		case errors.Is(m.err, treesync.ErrChanged):
 			retry = true // The next snapshot copies that file.
-		case errors.Is(m.err, treesync.ErrNoRoom) && !m.partial:
-			retry = true // The mirror of all files has been deleted, and a partial one may fit.
 		case errors.Is(m.err, errDiskFull):
 			retry = true // The mirror was deleted for space while it was read, perhaps only because a copy did not fit.
 		case errors.Is(m.err, backend.ErrFull):

@@ -57,7 +57,7 @@ func TestRule_ATasksVolumesAreBackedUpAsOfOneInstant(t *testing.T) {
 	needs.Slow(t)
 	c, a, b := pair(t)
 	req, log := withLog(t, c)
-	_, err := c.Copy(t.Context(), syncRequest(1, "a", "b", volumerpc.Instant), nil) // pg has a mirror of all files, and wal has none
+	_, err := c.Copy(t.Context(), syncRequest(1, "a", "b", volumerpc.Instant), nil) // pg has a mirror, and wal has none
 	must(t, err, c.Drop(t.Context(), "b", at(1), volumerpc.Copy))
 	commits := 0
 	a.freeze = func(context.Context) error {
@@ -156,8 +156,6 @@ func TestRule_ABackupNeedsLocalSpaceOnlyForFilesThatChange(t *testing.T) {
 	a.fillShare(t, "upload", 20)
 	_, err := c.Backup(t.Context(), "a", req)
 	must(t, err)
-	// This is what a move leaves behind.
-	must(t, os.Mkdir(a.MirrorData(at(1).ID), 0o700), os.WriteFile(a.MirrorData(at(1).ID)+"/upload", make([]byte, 8<<20), 0o600))
 	req.Uncopied = true
 	a.fillShare(t, "database", 60) // as by a service that has just stopped
 	a.freeze = func(context.Context) error { return os.WriteFile(a.Path("pg")+"/f", []byte("at the freeze"), 0o600) }
@@ -230,6 +228,7 @@ func changeIdleFiles(t *testing.T, phase string) {
 		return nil
 	}
 	req := backupRequest(t)
+	req.Uncopied = true
 	withoutWire(t, &req)
 	req.Progress = func(done, _ int64) {
 		isWithinFirstFile := done > 0 && done < 6<<20

@@ -11,13 +11,12 @@ import (
 	"skep/appliance/wire/volumerpc"
 	"skep/exec/treesync"
 	"skep/exec/volumes"
-	"skep/store/durable"
 	"skep/store/errkind"
 	rules "skep/store/volumes"
 )
 
 // After a failure, a user may have to choose the data with which a volume continues. A data directory ([rules.DataDir])
-// is any candidate on a node, one row of "skep volume ls --all": the volume's own directory, a copy, a mirror, an earlier
+// is any candidate on a node, one row of "skep volume ls --all": the volume's own directory, a copy, an earlier
 // state of a copy, or a directory that was set aside, which means renamed to a local volume. This file lists the
 // data directories, prepares the one that a user has promoted, and deletes one that a user discards.
 
@@ -39,9 +38,6 @@ func (h *Host) DataDirs(ctx context.Context, m volumerpc.Measure) (all []rules.D
 		out := rules.DataDir{
 			Key: d.Key, Role: rules.Role(d.Role), ID: d.ID, Name: d.Name, Epoch: d.Epoch, Lineage: d.Lineage, Volume: d.Volume,
 			Taken: d.Taken, Empty: d.Empty(), BeforeLoss: d.BeforeLoss, Size: unmeasured.Size, Files: unmeasured.Files,
-		}
-		if d.Role == volumes.Mirror {
-			out.Taken = h.takenOf(d.ID)
 		}
 		mountable := d.Volume != ""
 		out.Whole = out.Taken != 0 || mountable
@@ -75,17 +71,6 @@ func (h *Host) prepareForPromotion(ctx context.Context, ref volumes.Ref, key str
 	}
 	d := dirs[i]
 	switch {
-	case d.Role == volumes.Mirror:
-		// Only this volume's own mirror can be used: we hold its lane, so no snapshot changes it now.
-		consistent := d.ID == ref.ID && h.takenOf(d.ID) != 0
-		if !consistent {
-			return errkind.Errorf(errdefs.ErrFailedPrecondition, "the mirror of volume %s is no longer a consistent snapshot", d.Name)
-		}
-		// A mirror is never flushed to disk, and a home must survive a power cut.
-		if err := durable.SyncDisk(d.Data); err != nil {
-			return err
-		}
-		return h.volumes.SetMirrorAside(d.Ref)
 	case d.Role == volumes.Aside, d.Role == volumes.Local:
 		return nil // it is a local volume already
 	case d.ID == ref.ID:

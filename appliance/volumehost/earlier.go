@@ -63,6 +63,10 @@ type history struct {
 
 	bases  baseBuilds
 	builds stateBuilds
+	// completions has the pasts that are still getting files, by their directories.
+	completions baseBuilds
+	// moving has when each copy last got a sync of a move, by the volume's ID.
+	moving sync.Map
 	// prepared has when each data directory was prepared for a promotion that has not arrived yet, by its key.
 	prepared sync.Map
 	// joinTried has when the join of each past began, by its directory.

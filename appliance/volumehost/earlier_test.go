@@ -227,6 +227,7 @@ func TestLargeLoss_IsNotReportedAndItsStatesOutlastAFailover(t *testing.T) {
 	must(t, copyTo(t, c, volumerpc.Instant))
 	b.host.AwaitBase("id1")
 	must(t, c.Activate(ctx, "b", at(2), volumerpc.Source{Origin: object.OriginCopy}))
+	b.host.AwaitPasts()
 	b.put(t, "AFTER")
 	b.restart(t, b.Dir())
 	states := dataDirsOnB(t, c, rules.Earlier)
@@ -312,6 +313,10 @@ func TestMove_ItsTargetIsPreparingUntilTheEarlierStatesCanStay(t *testing.T) {
 		t.Fatal("only the sync of a move should ask for time")
 	}
 	resume()
+	if !preparing(volumerpc.Instant, "m") {
+		t.Fatal("the base has only the files that change, and the move does not wait for the others")
+	}
+	b.host.AwaitBase("id1")
 	if preparing(volumerpc.Instant, "m") {
 		t.Fatal("the base is built, and the move still waits")
 	}

@@ -26,7 +26,7 @@ func (sn *sender) snapshotGroup(ctx context.Context, r volumerpc.SyncRequest) (o
 	slices.SortStableFunc(refs, func(a, b volumerpc.Ref) int { return cmp.Compare(a.ID, b.ID) })
 	refs = slices.CompactFunc(refs, func(a, b volumerpc.Ref) bool { return a.ID == b.ID })
 	err = sn.lanes.onHomes(ctx, refs, mirroring, nil, func(ctx context.Context, homes []volumes.Held) error {
-		all, err := sn.snapshotForCopies(ctx, homes, r.MaxPause)
+		all, err := sn.snapshotForCopies(ctx, homes, r)
 		if err != nil {
 			closeAll(all)
 			return err
@@ -40,9 +40,9 @@ func (sn *sender) snapshotGroup(ctx context.Context, r volumerpc.SyncRequest) (o
 }
 
 // snapshotForCopies takes one snapshot of all homes. The caller closes what it returns, also with an error.
-func (sn *sender) snapshotForCopies(ctx context.Context, homes []volumes.Held, maxPause time.Duration) (map[string]*snapshot, error) {
+func (sn *sender) snapshotForCopies(ctx context.Context, homes []volumes.Held, r volumerpc.SyncRequest) (map[string]*snapshot, error) {
 	stamps := sn.stampsForSeals(ctx, homes)
-	taken, mirrored, err := sn.snapshotUnlessStill(ctx, homes, maxPause)
+	taken, mirrored, err := sn.snapshotUnlessStill(ctx, homes, r)
 	if err != nil {
 		return nil, err
 	}
@@ -50,7 +50,7 @@ func (sn *sender) snapshotForCopies(ctx context.Context, homes []volumes.Held, m
 	for _, home := range homes {
 		source := home.Data
 		if mirrored {
-			source = sn.volumes.MirrorData(home.ID)
+			source = sn.mirrors.dataOf(home.ID)
 		}
 		s := &snapshot{home: home, note: note{Epoch: home.Epoch, Taken: taken.UnixNano(), Bare: fstree.Bare(source)}}
 		if s.note.Lineage, err = sn.volumes.HandOut(home.Ref, s.note.Taken); err != nil {
@@ -69,13 +69,17 @@ func (sn *sender) snapshotForCopies(ctx context.Context, homes []volumes.Held, m
 
 // snapshotUnlessStill is snapshotAll, but homes whose writers have stopped for a shutdown can do without mirrors. A full
 // disk then does not cost them their last sync.
-func (sn *sender) snapshotUnlessStill(ctx context.Context, homes []volumes.Held, maxPause time.Duration) (taken time.Time, mirrored bool, err error) {
+func (sn *sender) snapshotUnlessStill(ctx context.Context, homes []volumes.Held, r volumerpc.SyncRequest) (taken time.Time, mirrored bool, err error) {
 	ending := sn.leases.Shutdown()
 	still := ending != nil && !slices.ContainsFunc(homes, func(home volumes.Held) bool { return ending.Stopped[home.ID] == 0 })
 	if still && slices.ContainsFunc(homes, func(home volumes.Held) bool { return !sn.mirrors.hasMirror(home.ID) }) {
 		return time.Now(), false, nil
 	}
-	taken, err = sn.mirrors.snapshotAll(ctx, homes, nil, maxPause)
+	idle := map[string]treesync.Idle{}
+	for _, home := range homes {
+		idle[home.ID] = sn.receivers.of(home, r.To).idle(time.Now())
+	}
+	taken, err = sn.mirrors.snapshotAll(ctx, homes, idle, r.MaxPause)
 	if still && errors.Is(err, treesync.ErrNoRoom) {
 		return time.Now(), false, nil
 	}

@@ -82,7 +82,7 @@ func New(c Config) *Host {
 	h.uploads.IsTransient = isTransient
 	h.lanes = &lanes{volumes: h.volumes, turns: map[laneKey]*turn{}}
 	h.disk = &disk{volumes: h.volumes, owner: c.Room}
-	h.mirrors = &mirrors{volumes: h.volumes, containers: c.Containers, lanes: h.lanes, disk: h.disk, log: h.log, open: map[mirrorKey]*treesync.Mirror{}}
+	h.mirrors = &mirrors{volumes: h.volumes, containers: c.Containers, lanes: h.lanes, disk: h.disk, log: h.log, open: map[string]*treesync.Mirror{}}
 	h.history = &history{volumes: h.volumes, lanes: h.lanes, disk: h.disk, log: h.log}
 	h.leases = &leases{volumes: h.volumes, dir: c.Leases, needsKeeper: c.NeedsKeeper, fence: c.Fence}
 	h.sender = &sender{volumes: h.volumes, lanes: h.lanes, disk: h.disk, mirrors: h.mirrors, leases: h.leases, log: h.log}
@@ -104,6 +104,9 @@ func (h *Host) Stop() {
 	for _, held := range h.volumes.Held() {
 		h.bases.stop(ctx, held.ID)
 		_ = h.alone(ctx, held.ID, []lane{joining}, func() error { return nil }) // else the next start repeats it
+	}
+	for _, past := range h.volumes.Pasts() {
+		h.completions.stop(ctx, past.Dir)
 	}
 }
 
@@ -134,6 +137,7 @@ func (h *Host) Activate(ctx context.Context, r volumerpc.Ref, from volumerpc.Sou
 			h.keepPast(ctx, ref)
 		}
 		h.bases.end(ref.ID, 0)
+		h.moving.Delete(ref.ID)
 		defer h.prepared.Delete(from.Key)
 		if from.Origin == object.OriginKept {
 			if err = h.prepareForPromotion(ctx, ref, from.Key); err != nil {

@@ -13,7 +13,11 @@ import (
 	"skep/exec/volumes"
 )
 
-const measureEvery = 5 * time.Minute
+const (
+	measureEvery = 5 * time.Minute
+	// longIdle is for [volumerpc.Held.Idle]. It is a whole day, so that a database does not count as idle at night.
+	longIdle = 24 * time.Hour
+)
 
 // List implements [volumerpc.Node]. It returns the node's inventory, in which the sizes are those of the
 // last measurement.
@@ -50,6 +54,7 @@ func (h *Host) List(ctx context.Context, backedUp ...string) (volumerpc.Inventor
 			size := h.sizes.of(held.ID)
 			d.Size = size.Size
 			d.Files = size.Files
+			d.Idle = size.idle
 			measurable = append(measurable, held)
 		}
 		inventory.Held = append(inventory.Held, d)
@@ -88,7 +93,8 @@ func (h *Host) describe(held volumes.Held) volumerpc.Held {
 func (h *Host) tend(ctx context.Context, dirs []volumes.Held) {
 	defer h.sizes.end()
 	for _, held := range dirs {
-		size, err := treesync.Measure(ctx, held.Data)
+		totals, idle, err := treesync.MeasureIdle(ctx, held.Data, time.Now().Add(-longIdle))
+		size := measurement{Totals: totals, idle: idle}
 		if err != nil {
 			h.log.DebugContext(ctx, "could not measure a volume", "volume", held.Name, "err", err)
 			size = h.sizes.of(held.ID)
@@ -117,7 +123,8 @@ var unmeasured = treesync.Totals{Size: -1, Files: -1}
 
 type measurement struct {
 	treesync.Totals
-	at time.Time
+	idle int64
+	at   time.Time
 }
 
 // sizes has the last measurement of each whole directory.
@@ -142,13 +149,13 @@ func (s *sizes) statesDue(now time.Time) bool {
 	return due
 }
 
-func (s *sizes) of(id string) treesync.Totals {
+func (s *sizes) of(id string) measurement {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if m, ok := s.last[id]; ok {
-		return m.Totals
+		return m
 	}
-	return unmeasured
+	return measurement{Totals: unmeasured}
 }
 
 // begin returns the directories that are due to be measured, and forgets the sizes of those that are
@@ -177,10 +184,11 @@ func (s *sizes) begin(dirs []volumes.Held, now time.Time) (due []volumes.Held) {
 	return due
 }
 
-func (s *sizes) put(id string, size treesync.Totals, now time.Time) {
+func (s *sizes) put(id string, size measurement, now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.last[id] = measurement{size, now}
+	size.at = now
+	s.last[id] = size
 }
 
 func (s *sizes) end() {

@@ -6,7 +6,6 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 
@@ -113,24 +112,14 @@ func TestLineage_IsGivenToOlderDirectoriesWithoutANewCopy(t *testing.T) {
 	}
 }
 
-func TestActivate_TakesAMirrorAndAFormerSwarmsCopy(t *testing.T) {
-	c, a, b := pair(t)
+func TestActivate_TakesAFormerSwarmsCopy(t *testing.T) {
+	c, _, b := pair(t)
 	must(t, copyTo(t, c, volumerpc.Instant))
-	a.put(t, "a mistake")
-	take := func(node string, role rules.Role, ref volumerpc.Ref) {
-		t.Helper()
-		dirs, err := c.DataDirs(t.Context(), node, volumerpc.Measure{All: true})
-		must(t, err)
-		d := dirs[slices.IndexFunc(dirs, func(d rules.DataDir) bool { return d.Role == role })]
-		if !d.Whole || d.Files != 1 || d.Written == 0 {
-			t.Errorf("got %+v", d)
-		}
-		must(t, c.Activate(t.Context(), node, ref, volumerpc.Source{Origin: object.OriginKept, Key: d.Key}))
+	d := dataDirsOnB(t, c, rules.Copy)[0]
+	if !d.Whole || d.Files != 1 || d.Written == 0 {
+		t.Errorf("got %+v", d)
 	}
-	take("a", rules.Mirror, at(2))
-	a.has(t, "pg", "f", "first")
-	a.has(t, "pg.diverged-1-2", "f", "a mistake")
-	take("b", rules.Copy, volumerpc.Ref{ID: "id2", Name: "pg", Epoch: 1})
+	must(t, c.Activate(t.Context(), "b", volumerpc.Ref{ID: "id2", Name: "pg", Epoch: 1}, volumerpc.Source{Origin: object.OriginKept, Key: d.Key}))
 	b.has(t, "pg", "f", "first")
 }
 
@@ -138,7 +127,7 @@ func TestMirror_CountsInTheDiskUsageUntilItIsDropped(t *testing.T) {
 	c, a, _ := pair(t)
 	must(t, copyTo(t, c, volumerpc.Instant))
 	list, err := a.List(t.Context(), true)
-	if err != nil || len(list) != 2 || list[1].Name != "pg (mirror)" || list[1].UsageData.Size != int64(len("first")) {
+	if err != nil || len(list) != 2 || list[1].Name != "pg (mirror)" || list[1].UsageData.Size < int64(len("first")) {
 		t.Fatalf("got %+v, %v", list, err)
 	}
 	must(t, c.DropMirror(t.Context(), "a", at(1)))

@@ -15,6 +15,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	"skep/appliance/wire/volumerpc"
+	"skep/exec/fstree"
 	"skep/exec/room"
 	"skep/exec/treesync"
 	"skep/exec/volumes"
@@ -27,8 +28,8 @@ import (
 // snapshot freezes the tasks only to bring the mirror up to date, and the transfer then reads a view of it, which later
 // snapshots do not change.
 //
-// A copy needs a mirror with all files. A backup shares that mirror if there is one. Otherwise it uses a partial mirror,
-// which has only the files that change. That is in another directory, so that nothing takes it for the volume's data.
+// Copies and backups share the mirror. It has the content of only the files that its next reader may be missing: see
+// receivers.go and backupfiles.go.
 //
 // A mirror can always be made again, so it is deleted when the disk fills up or it goes unused. Each volume has a
 // lock for its mirror, the lane mirroring (lanes.go).
@@ -46,105 +47,70 @@ type mirrors struct {
 	disk       *disk
 	log        *slog.Logger
 
-	// taken has the time of each mirror's snapshot, by the volume's ID. A mirror without an entry may be
-	// inconsistent: its snapshot has failed or is under way, or an earlier process made it. Mirrors are
-	// not flushed to disk, so a power cut may have damaged such a one.
-	taken   sync.Map
 	tracers writes.Tracers
 
 	mu sync.Mutex
-	// open has the mirrors that this process has used.
-	open map[mirrorKey]*treesync.Mirror
+	// open has the mirrors that this process has used, by the volume's ID.
+	open map[string]*treesync.Mirror
 }
 
-type mirrorKey struct {
-	id      string
-	partial bool
+// dataOf returns the tree of a volume's mirror. Skep 1.2 never takes the placeholders at this path for data.
+func (m *mirrors) dataOf(id string) string {
+	return filepath.Join(m.volumes.Mirror(id), "partial", "data")
 }
 
-// partialDir returns the directory that has a volume's partial mirror and its state.
-func (m *mirrors) partialDir(id string) string { return filepath.Join(m.volumes.Mirror(id), "partial") }
-
-func (m *mirrors) takenOf(id string) int64 {
-	stored, _ := m.taken.Load(id)
-	taken, _ := stored.(int64)
-	return taken
-}
-
-// opened returns the mirror with all files of a volume, or nil unless that is open.
-func (m *mirrors) opened(id string) *treesync.Mirror { return m.openedAs(mirrorKey{id: id}) }
-
-func (m *mirrors) openedAs(key mirrorKey) *treesync.Mirror {
+// opened returns the mirror of a volume, or nil unless that is open.
+func (m *mirrors) opened(id string) *treesync.Mirror {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.open[key]
+	return m.open[id]
 }
 
-func (m *mirrors) all() map[mirrorKey]*treesync.Mirror {
+func (m *mirrors) all() map[string]*treesync.Mirror {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return maps.Clone(m.open)
 }
 
-// of opens a mirror of a home, unless it is open.
-func (m *mirrors) of(home volumes.Held, partial bool) (*treesync.Mirror, error) {
-	// The modification time of the mirror's directory is that of its last use: see expireMirror.
-	parent, now := m.volumes.Mirror(home.ID), time.Now()
-	newMirror, path := treesync.NewMirror, m.volumes.MirrorData(home.ID)
-	if partial {
-		newMirror, path = treesync.NewPartialMirror, filepath.Join(m.partialDir(home.ID), "data")
+// of opens the mirror of a home, unless it is open. The caller holds the lane mirroring.
+func (m *mirrors) of(ctx context.Context, home volumes.Held) (*treesync.Mirror, error) {
+	parent, path, now := m.volumes.Mirror(home.ID), m.dataOf(home.ID), time.Now()
+	// Skep 1.2 kept a mirror of all files here. The home has all of its data, and the new mirror may need its space.
+	if exists(filepath.Join(parent, "data")) {
+		if err := m.dropMirror(home.ID, errSuperseded); err != nil {
+			return nil, err
+		}
+		m.volumes.Deletions.Await(ctx)
 	}
+	// The modification time of the mirror's directory is that of its last use: see expireMirror.
 	if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.Chtimes(parent, now, now)); err != nil {
 		return nil, err
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	key := mirrorKey{home.ID, partial}
-	if m.open[key] == nil {
-		m.open[key] = newMirror(home.Data, path, &m.tracers)
+	if m.open[home.ID] == nil {
+		m.open[home.ID] = treesync.NewMirror(home.Data, path, &m.tracers)
 	}
-	return m.open[key], nil
+	return m.open[home.ID], nil
 }
 
-// close fails the transfers that read a volume's mirrors. The caller holds the lane mirroring.
+// close fails the transfers that read a volume's mirror. The caller holds the lane mirroring.
 func (m *mirrors) close(id string, cause error) {
-	m.closeOne(mirrorKey{id: id}, cause)
-	m.closeOne(mirrorKey{id: id, partial: true}, cause)
-}
-
-func (m *mirrors) closeOne(key mirrorKey, cause error) {
 	m.mu.Lock()
-	mirror := m.open[key]
-	delete(m.open, key)
+	mirror := m.open[id]
+	delete(m.open, id)
 	m.mu.Unlock()
 	if mirror != nil {
 		mirror.Close(cause)
 	}
 }
 
-// dropUnused deletes the kind of mirror that a backup is not going to use, unless copies need it. The caller holds the
-// lane mirroring.
-func (m *mirrors) dropUnused(ctx context.Context, id string, partial, uncopied bool) error {
-	switch {
-	case !partial:
-		// The volume has got copies since its last backup.
-		m.closeOne(mirrorKey{id: id, partial: true}, errSuperseded)
-		return os.RemoveAll(m.partialDir(id))
-	case uncopied && exists(m.volumes.MirrorData(id)):
-		// It is left over, for example from a move or from copies. The home has all of its data.
-		defer m.volumes.Deletions.Await(ctx)
-		return m.dropMirror(id, errSuperseded)
-	}
-	return nil
-}
-
 // MirrorHealth returns what the snapshots of this node's homes have shown, by the volume's name.
 func (m *mirrors) MirrorHealth() map[string]treesync.Health {
 	all := map[string]treesync.Health{}
-	for key, mirror := range m.all() {
-		home, ok := m.volumes.Slot(key.id, volumes.Home)
-		if h := mirror.Health(); ok && h.Freeze >= all[home.Name].Freeze {
-			all[home.Name] = h
+	for id, mirror := range m.all() {
+		if home, ok := m.volumes.Slot(id, volumes.Home); ok {
+			all[home.Name] = mirror.Health()
 		}
 	}
 	return all
@@ -167,35 +133,40 @@ func (m *mirrors) dropMirror(id string, cause error) error {
 }
 
 // snapshotAll brings the mirrors of homes to one instant, and returns it. The containers that mount the volumes are
-// frozen for at most maxPause. The volumes in idleSince use their partial mirrors, which leave out the files that are
-// unchanged since that time. The caller holds the lane mirroring of each.
-func (m *mirrors) snapshotAll(ctx context.Context, homes []volumes.Held, idleSince map[string]time.Time, maxPause time.Duration) (taken time.Time, err error) {
+// frozen for at most maxPause. idle says what each mirror leaves out, by the volume's ID. The caller holds the lane
+// mirroring of each.
+func (m *mirrors) snapshotAll(ctx context.Context, homes []volumes.Held, idle map[string]treesync.Idle, maxPause time.Duration) (taken time.Time, err error) {
 	all := make([]*treesync.Mirror, len(homes))
+	mayShrink := false
 	for i, home := range homes {
-		since, partial := idleSince[home.ID]
-		if all[i], err = m.of(home, partial); err != nil {
+		if all[i], err = m.of(ctx, home); err != nil {
 			return taken, err
 		}
-		if partial {
-			all[i].LeaveOut(since)
-		} else {
-			m.taken.Delete(home.ID) // until the snapshot has succeeded, the mirror mixes two instants
-		}
+		all[i].LeaveOut(idle[home.ID])
+		mayShrink = mayShrink || idle[home.ID].ForCopy
 	}
-	for range 3 { // a volume that grows meanwhile needs more than was freed for it
+	for range 4 { // a volume that grows meanwhile needs more than was freed for it
 		taken, err = m.snapshotOnce(ctx, homes, all, maxPause)
 		// Room is made between the attempts, because a deletion must not lengthen a freeze.
 		short, isShort := errors.AsType[treesync.ShortageError](err)
+		if isShort && m.disk.roomUpTo(ctx, room.Base).GiveWay(short.Free) {
+			continue
+		}
+		if isShort && mayShrink {
+			// A sync that reads more files from the home is more likely to be repeated, but that costs no earlier state.
+			mayShrink = false
+			for _, mirror := range all {
+				mirror.LeaveOut(treesync.Idle{Since: time.Now().Add(-fstree.Margin)})
+			}
+			continue
+		}
 		if !isShort || !m.disk.roomUpTo(ctx, room.LastState).GiveWay(short.Free) {
 			break
 		}
 	}
 	for i, home := range homes {
 		m.noteMiss(ctx, home.Ref, all[i])
-		switch _, partial := idleSince[home.ID]; {
-		case err == nil && !partial:
-			m.taken.Store(home.ID, taken.UnixNano())
-		case errors.Is(err, treesync.ErrNoRoom):
+		if errors.Is(err, treesync.ErrNoRoom) {
 			// The tasks need the room more. The home has the data, and the next snapshot makes a new mirror.
 			err = errors.Join(err, m.dropMirror(home.ID, errDiskFull))
 		}
@@ -248,8 +219,8 @@ func (m *mirrors) expireMirror(ctx context.Context, id string) error {
 
 // closeRemovedMirrors ends the tracing for volumes that were removed without a request of the leader.
 func (m *mirrors) closeRemovedMirrors(ctx context.Context) {
-	for key := range m.all() {
-		if id := key.id; !m.hasMirror(id) && !m.lanes.busy(id, mirroring) {
+	for id := range m.all() {
+		if !m.hasMirror(id) && !m.lanes.busy(id, mirroring) {
 			_ = m.alone(ctx, id, []lane{mirroring}, func() error { return nil }) // It fails only when the node stops.
 		}
 	}

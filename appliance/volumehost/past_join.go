@@ -21,17 +21,19 @@ const joinAgain = time.Hour
 
 // beginJoin joins the newest past of a volume to its copy in the background, if that is due. size is the copy's.
 func (h *history) beginJoin(ctx context.Context, held volumes.Held, size treesync.Totals) {
-	pasts := slices.DeleteFunc(h.volumes.Pasts(), func(p volumes.Past) bool { return p.ID != held.ID })
+	pasts := slices.DeleteFunc(h.volumes.Pasts(), func(p volumes.Past) bool { return p.ID != held.ID || lastTaken(p) == 0 })
 	if len(pasts) == 0 {
 		return // the usual case
 	}
 	past := slices.MaxFunc(pasts, func(a, b volumes.Past) int { return cmp.Compare(lastTaken(a), lastTaken(b)) })
 	states := statesOf(held)
-	base, _ := treesync.ReplicaDir(held.Data).Base().Note() // it is empty if there is no base
+	base, _ := treesync.ReplicaDir(held.Data).BaseState() // one that cannot be read has no note
 	// After a promotion of older data, the copy's states may begin before the past ends.
 	follows := len(states) > 0 && states[0].Taken > lastTaken(past)
 	guard := treesync.ReplicaRoom{Dir: h.volumes.Dir()}
-	if len(base) == 0 || !follows || !guard.Ample(size) || h.builds.use(treeOf(past)) {
+	// The join restores a whole state, and syncs the past's tree from that.
+	fits := guard.Ample(treesync.Totals{Size: 2 * size.Size, Files: 2 * size.Files})
+	if len(base.Note) == 0 || !follows || !fits || h.builds.use(treeOf(past)) {
 		return
 	}
 	if last, tried := h.joinTried.Load(past.Dir); tried && time.Since(last.(time.Time)) < joinAgain {

@@ -11,6 +11,13 @@ import (
 // AwaitBase waits until the base of a volume's copy is built.
 func (h *Host) AwaitBase(id string) { h.bases.end(id, time.Minute) }
 
+// AwaitPasts waits until the pasts have got the files that they were missing.
+func (h *Host) AwaitPasts() {
+	for _, past := range h.volumes.Pasts() {
+		h.completions.end(past.Dir, time.Minute)
+	}
+}
+
 // StallBase makes the last build of a volume's base seem unfinished until resume is called.
 func (h *Host) StallBase(id string) (resume context.CancelFunc) {
 	b := *h.bases.of(id)

@@ -18,13 +18,14 @@ import (
 
 // sender is the home's side of a sync.
 type sender struct {
-	volumes  *volumes.Store
-	lanes    *lanes
-	disk     *disk
-	mirrors  *mirrors
-	leases   *leases
-	log      *slog.Logger
-	instants instants
+	volumes   *volumes.Store
+	lanes     *lanes
+	disk      *disk
+	mirrors   *mirrors
+	leases    *leases
+	log       *slog.Logger
+	instants  instants
+	receivers receivers
 }
 
 // Send implements [volumerpc.Node].
@@ -66,10 +67,11 @@ func (sn *sender) sendInstant(ctx context.Context, conn io.ReadWriter, r volumer
 	}
 	defer sn.instants.sent(s.note.Taken)
 	o.View, o.Note = s.view, s.note.encode()
-	return asExhausted(s.use(ctx, func(ctx context.Context) error {
+	err = s.use(ctx, func(ctx context.Context) error {
 		_, err := treesync.Send(ctx, conn, s.home.Data, o)
 		return err
-	}))
+	})
+	return asExhausted(sn.receivers.noteSync(s, r.To, err))
 }
 
 // reportSnapshots shows progress while the mirrors of a sync are worked on, also for a backup that it waits for. The
@@ -111,7 +113,6 @@ func (sn *sender) sendFinal(ctx context.Context, conn io.ReadWriter, r volumerpc
 	}
 	return sn.lanes.run(ctx, r.ID, mirroring, true, func(ctx context.Context) error {
 		o.Mirror = sn.mirrors.opened(r.ID)
-		sn.mirrors.taken.Delete(r.ID) // The sync may change it.
 		defer sn.mirrors.noteMiss(ctx, volumes.Ref(r.Ref), o.Mirror)
 		return send(ctx)
 	})

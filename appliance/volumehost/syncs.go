@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"os"
 	"slices"
+	"time"
 
 	"github.com/containerd/errdefs"
 
@@ -50,6 +51,9 @@ func (h *Host) Receive(ctx context.Context, conn io.ReadWriter, r volumerpc.Sync
 		held, err := h.prepareCopy(ref, r.Mode)
 		if err != nil {
 			return err
+		}
+		if r.Move != "" {
+			h.moving.Store(ref.ID, time.Now())
 		}
 		ready()
 		got, err := h.receive(ctx, conn, r, held)

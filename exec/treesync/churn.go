@@ -11,7 +11,7 @@ import (
 // checkpoints.
 const churnMemory = time.Hour
 
-// Churn finds the files of a tree that keep changing, and that a partial mirror will therefore have to copy. A recent
+// Churn finds the files of a tree that keep changing, and that a mirror will therefore have to copy. A recent
 // ctime is no evidence of that, because a new upload has one, too. So a file counts only if it has changed between two
 // measurements. Small files are ignored, to bound the memory. The zero value has measured nothing.
 type Churn struct {

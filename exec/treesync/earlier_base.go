@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"time"
 
 	"skep/exec/fstree"
 	"skep/store/durable"
@@ -19,6 +20,8 @@ import (
 // The base's note names a version of the copy. The base equals the copy in every byte that no sync has changed since
 // that version, and the earlier states list the others. So a base can be built while syncs go on, and an update that
 // is interrupted is simply repeated.
+//
+// A base is usually partial: see earlier_base_partial.go.
 
 // baseDir, in the state directory, holds the base.
 const baseDir = "base"
@@ -35,21 +38,19 @@ func (d ReplicaDir) Base() ReplicaDir { return Detached(d.file(baseDir)) }
 // Detached returns the tree in a directory that [ReplicaDir.Detach] has made.
 func Detached(dir string) ReplicaDir { return ReplicaDir(filepath.Join(dir, "data")) }
 
-// BuildBase makes a new base. since is a note that the copy had before the call, with no sync half applied. Syncs may
-// run meanwhile, but the earlier state with that note must stay until [ReplicaDir.UpdateBase] has succeeded.
+// BuildBase makes a new, partial base. since is a note that the copy had before the call, with no sync half applied. Syncs
+// may run meanwhile, but the earlier state with that note must stay until [ReplicaDir.UpdateBase] has succeeded.
 func (d ReplicaDir) BuildBase(ctx context.Context, since []byte, room ReplicaRoom) error {
 	base := d.Base()
-	if err := errors.Join(base.Delete(), removeAll(d.file(baseDir)), os.Mkdir(d.file(baseDir), 0o700), base.prepare()); err != nil {
+	if err := errors.Join(base.Delete(), removeAll(d.file(baseDir)), os.Mkdir(d.file(baseDir), 0o700)); err != nil {
 		return err
 	}
-	switch err := d.CopyTo(ctx, string(base), room); {
-	case err != nil && ctx.Err() != nil:
-		// The tasks of a new home may be waiting. Without a note the tree is no base, and it goes with the state directory.
+	err := base.writeList(since, room, func(list Sink) error { return d.buildPartial(ctx, base, room, list) })
+	if err == nil || ctx.Err() != nil {
+		// The tasks of a new home may be waiting. Without a list the tree is no base, and it goes with the state directory.
 		return err
-	case err != nil:
-		return errors.Join(err, base.Delete())
 	}
-	return durable.ReplaceFile(base.file(noteFile), since, 0o600)
+	return errors.Join(err, base.Delete())
 }
 
 // CopyTo copies the tree into the empty directory to, and flushes it to disk. What changes meanwhile is undefined there.
@@ -60,10 +61,11 @@ func (d ReplicaDir) CopyTo(ctx context.Context, to string, room ReplicaRoom) err
 }
 
 // UpdateBase makes the base equal to the copy. It reads only what syncs have changed since the last update. No sync
-// may be running.
-func (d ReplicaDir) UpdateBase(ctx context.Context, room ReplicaRoom) error {
+// may be running. A partial base gives up the content of the files that no sync has changed since idleSince.
+func (d ReplicaDir) UpdateBase(ctx context.Context, idleSince time.Time, room ReplicaRoom) error {
 	base := d.Base()
-	since, baseErr := base.Note()
+	state, baseErr := d.BaseState()
+	since := state.Note
 	note, err := d.Note()
 	switch err = errors.Join(err, baseErr); {
 	case err != nil:
@@ -78,6 +80,9 @@ func (d ReplicaDir) UpdateBase(ctx context.Context, room ReplicaRoom) error {
 		if i < 0 {
 			return ErrNoBase
 		}
+		if !state.Complete {
+			return d.updatePartial(ctx, chain[i:], note, idleSince, room)
+		}
 		if err := d.withCopier(string(base), room, func(c *copier) error { return c.copyChanges(ctx, chain[i:]) }); err != nil {
 			return err
 		}
@@ -87,14 +92,16 @@ func (d ReplicaDir) UpdateBase(ctx context.Context, room ReplicaRoom) error {
 
 // Detach moves the earlier states and the base to the new directory to, where they no longer depend on the copy. The
 // copy's present version becomes the last of those states. It does nothing if the copy has no earlier state.
-func (d ReplicaDir) Detach(ctx context.Context, to string, room ReplicaRoom) error {
+//
+// If the base was partial, the caller must run and close rest. The copy may be renamed and written to from now on.
+func (d ReplicaDir) Detach(ctx context.Context, to string, room ReplicaRoom) (rest *Completion, err error) {
 	if len(d.Earlier()) == 0 {
-		return nil
+		return nil, nil
 	}
-	if err := d.UpdateBase(ctx, room); err != nil {
-		return err
+	if err = d.UpdateBase(ctx, time.Time{}, room); err != nil {
+		return nil, err
 	}
-	return d.withChain(true, func(chain []Earlier, _ []string) error {
+	err = d.withChain(true, func(chain []Earlier, _ []string) (err error) {
 		if len(chain) == 0 {
 			return nil // they have just given way
 		}
@@ -111,8 +118,34 @@ func (d ReplicaDir) Detach(ctx context.Context, to string, room ReplicaRoom) err
 		if err := os.Rename(d.file(baseDir), to); err != nil {
 			return err
 		}
-		return errors.Join(durable.ReplaceFile(Detached(to).file(noteFile), present.Next, 0o600), durable.SyncDir(filepath.Dir(to)))
+		if err := durable.SyncDir(filepath.Dir(to)); err != nil {
+			return err
+		}
+		rest, err = d.beginCompletion(Detached(to), room)
+		return err
 	})
+	return rest, err
+}
+
+// beginCompletion gives a detached tree the note that its states lead to, or returns what must be done before.
+func (d ReplicaDir) beginCompletion(tree ReplicaDir, room ReplicaRoom) (*Completion, error) {
+	state, err := tree.asBase()
+	if err != nil {
+		return nil, err
+	}
+	missing := state.Changing + state.Idle
+	if missing == 0 {
+		return nil, tree.markComplete([]byte(detachedNote))
+	}
+	// A task's write must not get the same ctime as that of the last sync.
+	if err = awaitTick(tree.State()); err != nil {
+		return nil, err
+	}
+	c, err := d.newCopier(string(tree), room)
+	if err != nil {
+		return nil, err
+	}
+	return &Completion{Bytes: missing, tree: tree, copier: c}, nil
 }
 
 // writeEmptyState writes a state that does not differ from the next one.

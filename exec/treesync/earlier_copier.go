@@ -21,21 +21,38 @@ type copier struct {
 	firstNames map[string]string
 }
 
-// withCopier calls use with a copier from d into the directory to, and flushes the result to disk.
-func (d ReplicaDir) withCopier(to string, room ReplicaRoom, use func(*copier) error) (err error) {
-	c := &copier{dir: string(d), room: room, buf: make([]byte, fstree.SpanSize)}
+// newCopier returns a copier from d into the directory to.
+func (d ReplicaDir) newCopier(to string, room ReplicaRoom) (c *copier, err error) {
+	c = &copier{dir: string(d), room: room, buf: make([]byte, fstree.SpanSize)}
 	if c.from, err = fstree.OpenRoot(c.dir); err != nil {
-		return err
+		return nil, err
 	}
-	defer c.from.Close()
 	if c.applier, err = NewApplier(to, Hasher{}); err != nil {
+		c.from.Close()
+		return nil, err
+	}
+	return c, nil
+}
+
+func (c *copier) close() {
+	c.applier.Close()
+	c.from.Close()
+}
+
+// finish flushes the result to disk.
+func (c *copier) finish() error { return errors.Join(c.applier.Finish(), c.applier.tree.Sync()) }
+
+// withCopier calls use with a copier from d into the directory to, and flushes the result to disk.
+func (d ReplicaDir) withCopier(to string, room ReplicaRoom, use func(*copier) error) error {
+	c, err := d.newCopier(to, room)
+	if err != nil {
 		return err
 	}
-	defer c.applier.Close()
+	defer c.close()
 	if err = use(c); err != nil {
 		return err
 	}
-	return errors.Join(c.applier.Finish(), c.applier.tree.Sync())
+	return c.finish()
 }
 
 func (c *copier) walk(ctx context.Context, visit func(*fstree.Entry) error) error {

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 	"testing"
+	"time"
 
 	"skep/exec/treesync"
 	"skep/exec/treesync/treetest"
@@ -142,17 +143,20 @@ func TestBase_FollowsItsCopyAndTakesTheStatesOver(t *testing.T) {
 			if _, err := os.Stat(string(dir.Base())); err != nil {
 				t.Fatalf("a cancelled build has taken the time to delete: %v", err)
 			}
-			if err := dir.UpdateBase(t.Context(), room); !errors.Is(err, treesync.ErrNoBase) {
+			if err := dir.UpdateBase(t.Context(), time.Time{}, room); !errors.Is(err, treesync.ErrNoBase) {
 				t.Fatalf("without a base: %v", err)
 			}
 			must(t, dir.BuildBase(t.Context(), []byte(want[0]), room)) // as if two syncs had overtaken it
+			must(t, dir.FillBase(t.Context(), true, room))
 			for _, count := range []int{2, 1, 1, 3} {
 				runSyncs(count)
-				must(t, dir.UpdateBase(t.Context(), room))
+				must(t, dir.UpdateBase(t.Context(), time.Time{}, room))
 				treetest.Equal(t, p.to, string(dir.Base()))
 			}
 			runSyncs(1)
-			must(t, dir.Detach(t.Context(), p.to+"-past", room))
+			if rest, err := dir.Detach(t.Context(), p.to+"-past", room); rest != nil || err != nil {
+				t.Fatalf("a complete base leaves %+v to do, %v", rest, err)
+			}
 			for range 50 {
 				change(r, p.to) // as a home
 			}
@@ -187,7 +191,10 @@ func TestJoin_KeepsTheDetachedStatesAndCanBeRepeated(t *testing.T) {
 	for life := 1; life <= 2; life++ { // the second past begins with joined states
 		detached := fmt.Sprint(p.to, "-past", life)
 		must(t, dir.BuildBase(ctx, []byte(want[len(want)-1]), room))
-		must(t, dir.Detach(ctx, detached, room))
+		rest, err := dir.Detach(ctx, detached, room)
+		must(t, err)
+		must(t, rest.Run(ctx, func() {}))
+		rest.Close()
 		must(t, dir.Delete())
 		past, ofPast := treesync.Detached(detached), slices.Clone(want)
 		runSyncs(life)

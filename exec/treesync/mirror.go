@@ -5,16 +5,17 @@ import (
 	"crypto/rand"
 	"errors"
 	"sync/atomic"
+	"time"
 
 	"skep/exec/fstree"
 	"skep/exec/writes"
 )
 
 // Mirror is a second directory on the same machine, which [Snapshot] brings to one instant of a tree. Transfers read it
-// through a [View]. What it remembers between snapshots only saves work.
+// through a [View]. It has the content of only the files that are not [Idle].
 //
 // A file of the mirror keeps its inode and ctime unless it has changed. The mirror is not flushed to disk, so it is
-// valid only until the machine stops. Only Interrupt, Health and Work may be called during another call.
+// valid only for this process. Only Interrupt, Health and Work may be called during another call.
 type Mirror struct {
 	dir  string
 	copy ReplicaDir
@@ -23,9 +24,10 @@ type Mirror struct {
 	// state names the last snapshot. The mirror shows it if whole is set.
 	state state
 	whole bool
+	// idleSince is [View.IdleSince] for the last snapshot, or for the one that is being taken.
+	idleSince time.Time
 
-	// partial is nil if the mirror has the content of all files.
-	partial *partial
+	partial partial
 	reflink bool
 	large   largeFiles
 	scope   scope
@@ -47,10 +49,10 @@ type state struct {
 // follows reports whether s is of the same mirror as other, and not earlier.
 func (s state) follows(other state) bool { return s.Mirror == other.Mirror && s.Number >= other.Number }
 
-// NewMirror returns the mirror of dir that is, or will be, at path. The parent of path must exist.
+// NewMirror returns the mirror of dir that will be at path, in place of whatever is there. The parent of path must exist.
 func NewMirror(dir, path string, tracers *writes.Tracers) *Mirror {
 	return &Mirror{
-		dir: dir, copy: ReplicaDir(path), state: state{Mirror: rand.Text()},
+		dir: dir, copy: ReplicaDir(path), state: state{Mirror: rand.Text()}, partial: partial{copied: map[uint64]bool{}},
 		large: largeFiles{dir: dir, tracers: tracers, byPath: map[string]*largeFile{}, next: 1},
 	}
 }
@@ -90,7 +92,7 @@ func (m *Mirror) meet(identity string) error {
 	m.Close(errors.New("the directory of the volume was replaced"))
 	clear(m.large.byPath)
 	m.scope.close()
-	if err := errors.Join(m.partial.reset(m.copy), m.copy.prepare(), removeAll(m.copy.file(viewsDir))); err != nil {
+	if err := errors.Join(m.partial.reset(m.copy), m.copy.prepare()); err != nil {
 		return err
 	}
 	m.identity, m.reflink = identity, canClone(m.dir, m.copy.State())
@@ -99,7 +101,7 @@ func (m *Mirror) meet(identity string) error {
 
 // commit makes the passes since the last snapshot the next one.
 func (m *Mirror) commit() {
-	m.state.Number = m.large.commit()
+	m.state.Number = m.large.commit(m.idleSince)
 	m.whole = true
 }
 

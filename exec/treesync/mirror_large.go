@@ -48,7 +48,11 @@ type largeFile struct {
 	audit audit
 	// stamped says that the stamp can be trusted.
 	stamped bool
-	seen    time.Time
+	// stampedSince is the [View.IdleSince] of the first snapshot that has had the stamp, and zero if the last has not.
+	stampedSince time.Time
+	// busy says that the file will probably change again.
+	busy bool
+	seen time.Time
 
 	// changed is what the passes since the last snapshot have changed in the mirror, and checked what they have audited.
 	changed, checked fstree.Heap
@@ -173,9 +177,14 @@ func (l *largeFiles) forgetUnseen(began time.Time) {
 }
 
 // commit ends a snapshot, and returns its number.
-func (l *largeFiles) commit() int {
+func (l *largeFiles) commit(idleSince time.Time) int {
 	for _, f := range l.byPath {
 		f.past = f.past.with(change{l.next, f.changed.Take(), f.checked.Take()})
+		if !f.stamped {
+			f.stampedSince = time.Time{}
+		} else if f.stampedSince.IsZero() {
+			f.stampedSince = idleSince
+		}
 	}
 	l.next++
 	return l.next - 1

@@ -16,8 +16,8 @@ type pass struct {
 	began time.Time
 	// only is nil if the pass walks the whole tree.
 	only *fstree.Selection
-	// placeholders counts the new files whose content is left out.
-	placeholders int64
+	// placeholders counts the new files whose content is left out, and spared the bytes of the plan that are.
+	placeholders, spared int64
 
 	source       *fstree.Root
 	sync         *Sync
@@ -84,7 +84,7 @@ func (p *pass) plan(ctx context.Context) (err error) {
 	if p.only = m.scope.next(m.dir, p.live); p.only != nil {
 		m.large.addDoubted(p.only)
 	}
-	if p.sync, err = m.copy.Begin(ReplicaOptions{Source: identity, Live: p.live, Reserve: m.partial.reserve(m.dir), Only: p.only, Review: p.review}); err != nil {
+	if p.sync, err = m.copy.Begin(ReplicaOptions{Source: identity, Live: p.live, Reserve: listReserve(m.dir), Only: p.only, Review: p.review}); err != nil {
 		return err
 	}
 	walker := p.source.WalkOnly(p.only)
@@ -110,10 +110,7 @@ func (p *pass) review(kind Kind, e, local *fstree.Entry) (Kind, error) {
 	if p.leavesOut(e) {
 		return p.reviewIdle(kind, e, local), nil
 	}
-	if staysPlaceholder := kind == KindKeep && m.partial.isPlaceholder(local); !staysPlaceholder {
-		m.large.see(kind, e, p.began, p.live)
-	}
-	return kind, nil
+	return p.reviewKept(kind, e, local), nil
 }
 
 // unchangedSinceWalk stands in for the manifest, which is too long to be read in a freeze.
@@ -134,6 +131,7 @@ func (p *pass) apply(ctx context.Context) (err error) {
 	if m.reflink {
 		times = 0
 	}
+	p.sync.Growth -= p.spared
 	if p.sync.Growth > littleData {
 		p.sync.Room.Reserve = 0 // the usual one
 	}
@@ -164,9 +162,7 @@ func (p *pass) fetch(ctx context.Context, step *Record, to Sink) (*Record, error
 		done.Flag, err = p.leaveOut(from, p.applier.Node())
 		return done, err
 	}
-	p.beginCopy(p.applier.Node())
-	c := &fileCopy{pass: p, from: from, to: p.applier.Node(), large: p.mirror.large.of(from.Entry, p.began, p.live)}
-	if done.Flag, err = c.run(ctx, p.applier.SizeBefore); err != nil {
+	if done.Flag, err = p.copyContent(ctx, step.Kind, from, p.applier.Node()); err != nil {
 		return nil, err
 	}
 	if !p.live {

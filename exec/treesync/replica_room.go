@@ -53,11 +53,10 @@ func (r *ReplicaRoom) Check(need int64) error {
 		ShortageError{Free: need + reserve}, r.Dir, amount(need), amount(free), amount(min(reserve, free)), amount(need+reserve-free))
 }
 
-// Ample reports whether a tree fits twice, and the disk then has more than its margin. The second time is for the mirror
-// that a copy needs once it is the home.
-func (r *ReplicaRoom) Ample(tree Totals) bool {
+// Ample reports whether the disk has more than its margin with that many more bytes and files.
+func (r *ReplicaRoom) Ample(more Totals) bool {
 	space, err := room.Measure(r.Dir)
-	return err == nil && space.Free-2*tree.Size >= space.Margin()+space.Floor() && r.checkFiles(2*tree.Files) == nil
+	return err == nil && space.Free-more.Size >= space.Margin()+space.Floor() && r.checkFiles(more.Files) == nil
 }
 
 // checkFiles fails unless that many more files fit, and some for the node.

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"crypto/rand"
+	"errors"
 	"fmt"
 	"io"
 
@@ -37,6 +38,12 @@ type SendOptions struct {
 func Send(ctx context.Context, conn io.ReadWriter, dir string, o SendOptions) (Result, error) {
 	s := &sender{link: newLink(ctx, conn, "receiver", o.Rate), meter: meter{report: o.Progress}}
 	result, err := s.run(ctx, dir, o)
+	if o.View != nil && errors.Is(err, ErrChanged) {
+		// An idle file has changed since the snapshot. The caller decides whether that is worth a report, so the receiver
+		// is not given a reason that it would report.
+		s.cancel()
+		return result, err
+	}
 	return result, s.close(ctx, err, func() {})
 }
 

@@ -10,7 +10,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"skep/exec/fstree"
 	"skep/store/errkind"
+	"skep/store/pace"
 )
 
 const (
@@ -20,6 +22,8 @@ const (
 	shortPass  = 50 * time.Millisecond
 	// attempts is the most freezes of a snapshot. All but the last end early if they take longer than expected.
 	attempts = 4
+	// thawTime is the most of a pause that is set aside for the thaw.
+	thawTime = 100 * time.Millisecond
 )
 
 // errOverdue ends a freeze.
@@ -35,6 +39,7 @@ type Freeze func(ctx context.Context) (thaw func(), err error)
 func Snapshot(ctx context.Context, mirrors []*Mirror, freeze Freeze, maxPause time.Duration) (time.Time, error) {
 	s := &snapshot{mirrors: mirrors, freeze: freeze, maxPause: cmp.Or(max(maxPause, 0), defaultPause)}
 	for _, m := range mirrors {
+		m.idleSince = time.Now().Add(-fstree.Margin)
 		m.large.allotAudits(time.Now())
 		defer m.scope.close()
 	}
@@ -73,20 +78,27 @@ func (s *snapshot) take(ctx context.Context) (instant time.Time, err error) {
 			patience = min(patience, known.patience(rehearsal))
 		}
 		instant, frozen, err = s.finish(ctx, patience)
-		overdue := errors.Is(err, errOverdue)
-		usedWholePause := patience == s.maxPause || frozen >= s.maxPause
+		overdue := errors.Is(err, errOverdue) || errors.Is(err, ErrPause)
+		usedWholePause := patience == s.maxPause || frozen >= s.deadline()
+		// One slow write can use up a short limit, and another try costs the tasks little.
+		isWorthAnotherTry := attempt < attempts && (!usedWholePause || s.maxPause < longFreeze)
 		switch {
 		case err == nil:
 			s.remember(known.afterSuccess(rehearsal, frozen))
 			return instant, nil
-		case overdue && usedWholePause:
+		case overdue && isWorthAnotherTry:
+			// Freezes in quick succession would be one long freeze to the tasks' clients.
+			if rested := pace.Pause(ctx, min(frozen, longFreeze)); rested != nil {
+				return instant, rested
+			}
+		case errors.Is(err, errOverdue):
 			s.remember(known.afterFailure(rehearsal, frozen))
 			return instant, s.tooLong("the tasks were unfrozen after " + s.maxPause.String())
 		case errors.Is(err, errMissed):
 			for _, m := range s.mirrors {
 				m.scope.close() // Files that no longer change have to be compared, too.
 			}
-		case !overdue:
+		default:
 			return instant, err
 		}
 	}
@@ -116,15 +128,18 @@ func (s *snapshot) approach(ctx context.Context) (took time.Duration, err error)
 	return took, nil
 }
 
+// deadline returns when a freeze is given up. A busy machine needs the rest of the pause to thaw the writers.
+func (s *snapshot) deadline() time.Duration { return s.maxPause - min(s.maxPause/5, thawTime) }
+
 // finish makes the pass for which the writers are frozen, and gives it up after patience.
 func (s *snapshot) finish(ctx context.Context, patience time.Duration) (instant time.Time, frozen time.Duration, err error) {
 	asked := time.Now()
-	ctx, cancel := context.WithTimeoutCause(ctx, s.maxPause, errOverdue)
+	ctx, cancel := context.WithTimeoutCause(ctx, s.deadline(), errOverdue)
 	defer cancel()
 	end, err := s.freeze(ctx)
-	timedOut := ctx.Err() != nil && time.Since(asked) >= s.maxPause
+	timedOut := ctx.Err() != nil && time.Since(asked) >= s.deadline()
 	if err != nil && timedOut {
-		return instant, 0, errkind.Errorf(ErrPause, "%v: the tasks could not be frozen within max_pause (%s): %v", ErrPause, s.maxPause, err)
+		return instant, time.Since(asked), errkind.Errorf(ErrPause, "%v: the tasks could not be frozen within max_pause (%s): %v", ErrPause, s.maxPause, err)
 	}
 	if err != nil {
 		return instant, 0, err

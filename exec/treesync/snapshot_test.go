@@ -33,7 +33,13 @@ func TestSnapshot_ChangesTheStampsOfChangedFilesOnly(t *testing.T) {
 	t.Parallel()
 	for _, kind := range []string{"ext4", "xfs"} {
 		p := newPair(t, disk(t, kind))
-		p.snapshot(t)
+		m := treesync.NewMirror(p.from, p.to, new(writes.Tracers))
+		snapshot := func() {
+			_, err := treesync.Snapshot(t.Context(), []*treesync.Mirror{m}, nobodyWrites, time.Minute)
+			must(t, err)
+			treetest.Equal(t, p.from, p.to)
+		}
+		snapshot()
 		before := map[string]string{}
 		for name := range treetest.Describe(t, p.to) {
 			before[name] = stamp(t, filepath.Join(p.to, name))
@@ -43,7 +49,8 @@ func TestSnapshot_ChangesTheStampsOfChangedFilesOnly(t *testing.T) {
 		must(t, err)
 		writeAt(t, large, 70_000, []byte("new"))
 		must(t, os.Chtimes(large, info.ModTime(), info.ModTime()))
-		p.snapshot(t)
+		snapshot()
+		m.Close(context.Canceled)
 		for name, was := range before {
 			if changed := stamp(t, filepath.Join(p.to, name)) != was; changed != (name == "./large") {
 				t.Errorf("on %s, the stamp of %q has changed: %t", kind, name, changed)
@@ -87,6 +94,33 @@ func TestSnapshot_ThawsWhenThePauseIsOver(t *testing.T) {
 		t.Errorf("%v, and %d thaws", err, thawed)
 	}
 	p.snapshot(t)
+}
+
+func TestSnapshot_TriesAgainWithinAShortPause(t *testing.T) {
+	t.Parallel()
+	const maxPause = 500 * time.Millisecond
+	for name, halts := range map[string]bool{"the copying is slow": true, "a process does not halt": false} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			p := &pair{from: t.TempDir(), to: filepath.Join(memory(t, ""), "to")}
+			freezes, thaws := 0, 0
+			_, err := snapshotOnce(t, p.from, p.to, func(ctx context.Context) (func(), error) {
+				if end, _ := ctx.Deadline(); time.Until(end) > maxPause*9/10 {
+					t.Errorf("a freeze may take %s, which leaves no time to thaw", time.Until(end))
+				}
+				if freezes++; freezes == 1 {
+					if <-ctx.Done(); !halts {
+						thaws++
+						return nil, ctx.Err()
+					}
+				}
+				return func() { thaws++ }, nil
+			}, maxPause)
+			if err != nil || freezes < 2 || thaws != freezes {
+				t.Errorf("%v after %d freezes and %d thaws", err, freezes, thaws)
+			}
+		})
+	}
 }
 
 func TestSnapshot_ShowsNothingFromAfterTheThaw(t *testing.T) {

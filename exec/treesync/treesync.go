@@ -61,6 +61,24 @@ func Measure(ctx context.Context, dir string) (Totals, error) {
 	return totals, err
 }
 
+// MeasureIdle is Measure, and also returns the bytes of the files that have not changed since a time.
+func MeasureIdle(ctx context.Context, dir string, since time.Time) (all Totals, idleBytes int64, err error) {
+	tree, err := fstree.OpenRoot(dir)
+	if err != nil {
+		return all, 0, err
+	}
+	defer tree.Close()
+	var idle Totals
+	err = walk(ctx, tree, func(e *fstree.Entry) error {
+		all.Add(e)
+		if isIdle(tree, e, since) {
+			idle.Add(e)
+		}
+		return nil
+	})
+	return all, idle.Size, err
+}
+
 // LastWrite is Measure, and also returns the latest time at which a file or directory was modified.
 func LastWrite(ctx context.Context, dir string) (totals Totals, last time.Time, err error) {
 	tree, err := fstree.OpenRoot(dir)

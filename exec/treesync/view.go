@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
+	"time"
 
 	"skep/exec/fstree"
 )
@@ -22,9 +23,9 @@ type View struct {
 	pasts  map[string]past
 	dir    string
 	// listing has the mirror's entries. Local is the stamp of the original, if Flag says that it is known.
-	listing *RecordFile
-	// originals is nil unless the mirror is partial.
+	listing   *RecordFile
 	originals *originals
+	idleSince time.Time
 
 	mu    sync.Mutex
 	stash *stash
@@ -38,7 +39,7 @@ func (m *Mirror) View(ctx context.Context) (v *View, err error) {
 	if !m.whole {
 		return nil, errors.New("the volume's mirror does not hold a consistent snapshot")
 	}
-	v = &View{mirror: m, state: m.state, pasts: map[string]past{}, originals: m.partial.newOriginals(), cancel: func(error) {}}
+	v = &View{mirror: m, state: m.state, pasts: map[string]past{}, originals: m.partial.newOriginals(), idleSince: m.idleSince, cancel: func(error) {}}
 	for path, f := range m.large.byPath {
 		v.pasts[path] = f.past
 	}
@@ -51,7 +52,7 @@ func (m *Mirror) View(ctx context.Context) (v *View, err error) {
 	if v.stash, err = newStash(string(m.copy), v.dir); err != nil {
 		return nil, errors.Join(err, removeAll(v.dir))
 	}
-	v.stash.room.Reserve = m.partial.reserve(m.dir)
+	v.stash.room.Reserve = listReserve(m.dir)
 	if err = v.list(ctx); err != nil {
 		v.Close()
 		return nil, err
@@ -73,10 +74,12 @@ func (v *View) list(ctx context.Context) (err error) {
 	defer stamps.close()
 	err = walk(ctx, tree, func(e *fstree.Entry) error {
 		r := &Record{Kind: KindListed, Entry: e, Offset: int64(e.Filesystem), Length: int64(e.Names)}
+		var original *fstree.Entry
 		if known := stamps.find(e.Path); known != nil && known.Local == e.Stamp {
+			original = known.Entry
 			r.Flag, r.Local = true, known.Entry.Stamp
 		}
-		isPlaceholder, err := v.originals.substitute(r)
+		isPlaceholder, err := v.originals.substitute(e, original)
 		if !isPlaceholder {
 			v.stash.unread[e.Stamp.Inode] = e.Size
 		}

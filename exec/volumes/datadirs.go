@@ -3,7 +3,6 @@ package volumes
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"path/filepath"
 	"slices"
@@ -13,17 +12,14 @@ import (
 	"golang.org/x/sys/unix"
 
 	"skep/store/descent"
-	"skep/store/durable"
 )
 
 // After a failure, a user or the leader has to choose which data a volume continues with. The candidates are all
-// directories that any node still has: the home that tasks write to, standby copies, snapshots, and data that was set
+// directories that any node still has: the home that tasks write to, standby copies, and data that was set
 // aside as a local volume under another name. This file lists those directories of one node.
 
 // The roles that only a [DataDir] can have, in addition to those of a [Held].
 const (
-	// Mirror is the last snapshot of a home.
-	Mirror Role = "mirror"
 	// Aside is a local volume with data that was set aside.
 	Aside Role = "aside"
 	// Local is any other local volume that has a name, and its files on this node.
@@ -47,10 +43,8 @@ func (s *Store) DataDirs() (all []DataDir) {
 	for _, h := range s.Held() {
 		d := DataDir{Held: h}
 		if !h.Role.hidden() {
-			// A home, open or closed, is visible under the volume's name, and may have a mirror.
+			// A home, open or closed, is visible under the volume's name.
 			d.Volume = h.Name
-			mirror := Held{Ref: h.Ref, Role: Mirror, Data: s.MirrorData(h.ID)}
-			all = append(all, DataDir{Held: mirror})
 		}
 		all = append(all, d)
 	}
@@ -163,36 +157,17 @@ func (s *Store) AsideLineages() (byID, byName map[string][]descent.Lineage) {
 	return byID, byName
 }
 
-// MirrorData returns the directory with the files of a volume's mirror.
-func (d *disk) MirrorData(id string) string { return filepath.Join(d.Mirror(id), "data") }
-
-// SetMirrorAside turns the mirror of a home into a local volume. The mirror must already be flushed to disk.
-func (s *Store) SetMirrorAside(home Ref) error {
-	return s.change(func() error {
-		// Create an empty volume that looks like a copy that was set aside, and then move the files into it.
-		meta := fresh()
-		meta.Name = home.Name
-		meta.Swarm = &claim{ID: home.ID, Epoch: home.Epoch, Role: Copy}
-		meta = s.asideOf(meta)
-		if err := s.write(s.placeOf(meta), meta); err != nil {
-			return err
-		}
-		s.enter(meta)
-		if err := unix.Rename(s.MirrorData(home.ID), s.Path(meta.Name)); err != nil { // it replaces the empty directory
-			return fmt.Errorf("move the mirror of volume %s out of the way: %w", home.Name, err)
-		}
-		return errors.Join(durable.SyncDir(s.placeOf(meta)), s.discard(s.Mirror(home.ID)))
-	})
-}
-
 // hiddenUsage describes the directories that use disk space but that no container can mount, such as
 // copies and mirrors. They are reported as in use, because pruning does not remove them.
 func (s *Store) hiddenUsage(ctx context.Context) (list []volume.Volume, err error) {
-	for _, d := range s.DataDirs() {
-		if d.Volume != "" {
-			continue
+	hidden := slices.DeleteFunc(s.DataDirs(), func(d DataDir) bool { return d.Volume != "" })
+	for _, h := range s.Held() {
+		if mirror := s.Mirror(h.ID); !h.Role.hidden() && keyOf(mirror) != "" {
+			hidden = append(hidden, DataDir{Held: Held{Ref: h.Ref, Role: mirrorDir, Data: mirror}})
 		}
-		size, err := diskUsage(ctx, d.Data)
+	}
+	for _, d := range hidden {
+		size, err := sumFiles(ctx, d.Data, withoutHoles)
 		if err != nil {
 			return nil, fmt.Errorf("measure the %s of volume %s: %w", d.Role, d.Name, err)
 		}

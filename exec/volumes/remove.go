@@ -162,7 +162,14 @@ func (s *Store) Prune(ctx context.Context, named bool, keep func(volume.Volume) 
 }
 
 // diskUsage returns the size of all files in a directory. Hard links count once.
-func diskUsage(ctx context.Context, dir string) (total int64, err error) {
+func diskUsage(ctx context.Context, dir string) (int64, error) {
+	return sumFiles(ctx, dir, func(st *syscall.Stat_t) int64 { return st.Size })
+}
+
+// withoutHoles is the size of a file that may be the placeholder of a mirror.
+func withoutHoles(st *syscall.Stat_t) int64 { return min(st.Size, st.Blocks*512) }
+
+func sumFiles(ctx context.Context, dir string, size func(*syscall.Stat_t) int64) (total int64, err error) {
 	type inode struct{ dev, ino uint64 }
 	seen := map[inode]bool{}
 	err = filepath.WalkDir(dir, func(_ string, d fs.DirEntry, err error) error {
@@ -179,7 +186,7 @@ func diskUsage(ctx context.Context, dir string) (total int64, err error) {
 		if st, ok := info.Sys().(*syscall.Stat_t); ok && !d.IsDir() {
 			at := inode{st.Dev, st.Ino}
 			if !seen[at] {
-				total += info.Size()
+				total += size(st)
 			}
 			seen[at] = true
 		}

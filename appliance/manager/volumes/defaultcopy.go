@@ -11,7 +11,8 @@ import (
 // must not get in the way:
 //
 //   - It is made only once the volume has data. Many volumes never get any (vacant.go).
-//   - It is made only if half of the standby's disk stays free, and half of the home's with a mirror of all files.
+//   - It is made only if half of the standby's disk stays free, and half of the home's with a mirror of the files that
+//     have changed within a day.
 //   - It is given up when less than a quarter of either disk is free. The gap keeps a copy from coming and going.
 //   - Its syncs freeze the tasks only briefly ([rules.Usage.SyncPause]).
 
@@ -55,10 +56,14 @@ func (e *evidence) fitsDefaultCopy(group []*object.Volume, node string) bool {
 
 // mirrorSize returns the most space that the first sync of v takes on its home.
 func (e *evidence) mirrorSize(v *object.Volume) int64 {
-	if home := e.openHome(v); home != nil && home.Mirrored {
+	switch home := e.openHome(v); {
+	case home == nil:
+		return v.Size
+	case home.Mirrored:
 		return 0
+	default:
+		return max(v.Size-home.Idle, 0)
 	}
-	return v.Size
 }
 
 // keepsHalfFree reports whether half of a node's disk is known to stay free with more bytes on it.

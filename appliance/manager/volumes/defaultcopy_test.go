@@ -25,8 +25,12 @@ func TestPass_NewDataGetsACopyWhileThereIsSpace(t *testing.T) {
 		world
 		want string
 	}{
-		"half stays free":        {world{v: fresh, disks: home, unusedSpace: free{"a": 6000, "b": 5999, "c": 6000}}, "a/2; standby c; copy to a standby on c"},
-		"not for the mirror":     {world{v: fresh, disks: home, unusedSpace: free{"a": 5999, "b": 9000}}, "a/2"},
+		"half stays free":    {world{v: fresh, disks: home, unusedSpace: free{"a": 6000, "b": 5999, "c": 6000}}, "a/2; standby c; copy to a standby on c"},
+		"not for the mirror": {world{v: fresh, disks: home, unusedSpace: free{"a": 5999, "b": 9000}}, "a/2"},
+		"idle files need no mirror": {
+			world{v: fresh, disks: home, held: held{"a": {Role: volumerpc.Home, Idle: 900}}, unusedSpace: free{"a": 5100, "b": 9000}},
+			"a/2; standby b; copy to a standby on b",
+		},
 		"other nodes run 1.2.0":  {world{v: fresh, disks: home, unusedSpace: free{"a": 9000}}, "a/2"},
 		"from before an upgrade": {world{disks: home, unusedSpace: free{"a": 9000, "b": 9000}}, "a/2"},
 		"copies: 1":              {world{v: optedOut, disks: home, unusedSpace: free{"a": 9000, "b": 9000}}, "a/2"},

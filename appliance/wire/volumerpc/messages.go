@@ -51,6 +51,8 @@ type Held struct {
 
 	Lineage descent.Lineage `json:",omitzero"`
 	Empty   bool            `json:",omitzero"`
+	// Idle is the part of Size that has not changed for a day, and so needs no mirror. Version 1.2.0 does not report it.
+	Idle int64 `json:",omitzero"`
 	// Shrinks is set by an earlier version, which keeps no earlier states, for a copy that has refused its last
 	// sync because it would have lost most of its files.
 	Shrinks bool `json:",omitzero"`
@@ -210,7 +212,7 @@ type BackupRequest struct {
 	Proved string
 	// BackedUp are the names of the home's volumes that have backups of their own.
 	BackedUp []string `json:",omitzero"`
-	// Uncopied says that no copy or move needs a mirror with all files of the volume.
+	// Uncopied says that no copy or move reads the mirror of the volume.
 	Uncopied bool `json:",omitzero"`
 
 	// With has the requests for further volumes of the home, whose files are backed up as of the same instant. They
