@@ -32,7 +32,7 @@ const (
 	whyVolumeIO   = "Both volumes are bind mounts of directories on one file system, so single runs fall on either side of the target."
 	whyVolumeCopy = "The copy itself is faster than rsync: see Copies of volumes. The rest is the way through the leader, with two TLS connections. Here all three nodes share the same cores."
 	whyLongPause  = "The last sync looks at every file. Timed alone, with 1 % of the files changed and the others empty, it takes 0.2 s for 10,000 files and 2.8 s for 100,000. The task needs 0.04 s to rewrite 100 files."
-	whySpace      = "The home, its mirror, the standby and its base are four times the size. The new home and the failed one each keep their earlier states for 27 hours, on a tree of their own. The states of the failed one could share the data that is set aside, but would end when a user writes to that or removes it."
+	whySpace      = "The home and the standby each store the files that change twice. The new home and the failed one each keep their earlier states for 27 hours, on a tree of their own. The states of the failed one could share the data that is set aside, but would end when a user writes to that or removes it."
 	whyProxyRSS   = "The proxy runs from the node's binary, whose pages are nearly all of its resident set. The node has the same pages, so the machine keeps them once."
 	whyWebsockets = "A websocket takes two files. Where a process may open only 20,000, as on the measured machine, the proxy keeps the last 400 for other sites."
 	whyEdit       = "The command has built the image and changed the service after a small part of the time: see its row. The rest is the rolling update, until every node has answered. A request that gets no answer meanwhile costs the benchmark 0.2 s."

@@ -48,6 +48,10 @@ func ofVolumes() []metric {
 			value: "VolumeReboot leader-s", unit: "s", figure: atMost(5),
 		},
 		{
+			name: "disk for two copies", method: "1 GB in 10,000 unchanging files of a running service, on ext4, after three syncs; all that the volumes of both nodes take",
+			value: "VolumeIdleSpace x", unit: "times their size", figure: atMost(2.2),
+		},
+		{
 			name: "disk at rest", method: "all that a PostgreSQL with `copies: 2` takes on three nodes with ext4",
 			value: "VolumeSpace rest-x", unit: "times its size",
 		},
@@ -58,6 +62,16 @@ func ofVolumes() []metric {
 		{
 			name: "commits with `every: 10s`", method: "pgbench at scale 10 with four clients, twice 30 s; all three nodes share the processors and the disk",
 			value: "VolumeCommits copied-tps", unit: "/s", peer: "the same without copies", peerValue: "VolumeCommits alone-tps", ratio: atLeast(0.9),
+		},
+		{
+			name: "commits with the default copy", method: "pgbench at scale 10 with four clients; twelve pairs of 4 s in alternating order, between two syncs, so this is the cost of tracing writes",
+			value: "VolumeDefaultCopy copied-tps", unit: "/s", peer: "the same without a copy", peerValue: "VolumeDefaultCopy alone-tps", ratio: atLeast(0.97),
+		},
+		{name: "of those pairs, the lowest ratio", method: "the same", value: "VolumeDefaultCopy lowest-x", unit: "times"},
+		{name: "of those pairs, the highest ratio", method: "the same", value: "VolumeDefaultCopy highest-x", unit: "times"},
+		{
+			name: "longest freeze for the default copy", method: "ten syncs of that database under pgbench",
+			value: "VolumeDefaultCopy freeze-s", unit: "s", figure: atMost(0.5),
 		},
 		{
 			name: "pause of a move from Docker Swarm", method: "`skep migrate move` of a stack with such a volume; last answer to first, at a port in host mode",

@@ -45,6 +45,44 @@ func BenchmarkVolumeSpace(b *testing.B) {
 	b.ReportMetric(s.settledSpace("after a failover"), "failover-x")
 }
 
+// BenchmarkVolumeIdleSpace reports the disk space that two copies of files that do not change take on their nodes, as a
+// multiple of their size.
+func BenchmarkVolumeIdleSpace(b *testing.B) {
+	b.ReportMetric(diskUsageWithCopies(b, max(10_000 / *shrink, 100)), "x")
+}
+
+func TestCopies_TakeExtraSpaceOnlyForFilesThatChange(t *testing.T) {
+	if times := diskUsageWithCopies(t, 200); times < 2 || times > 2.2 {
+		t.Errorf("two copies take %.2f times the size of the files", times)
+	}
+}
+
+// diskUsageWithCopies returns the space that all nodes take for each byte of a running service's files. The service also
+// appends to a log next to them.
+func diskUsageWithCopies(tb testing.TB, files int) float64 {
+	tb.Helper()
+	r := newRig(tb)
+	r.Hardware = func(string) nodetest.Hardware { return nodetest.Hardware{FileSystem: "ext4", DiskBytes: 16 << 30} }
+	r.form("m1", "w1")
+	r.node("w1").CLI(tb, r.Docker).LoadBusybox()
+	fill(tb, r.createVolume(), files, fileSize)
+	r.docker().Run("service", "create", "-q", "--no-resolve-image", "--name", "app", "--mount", "src=bulk,dst=/bulk",
+		"busybox", "sh", "-c", "while date >>/bulk/log; do sleep 1; done")
+	r.skep().Run("volume", "update", "bulk", "-o", "copies=2", "-o", "every=2s")
+	for range 3 { // The files are new, so the first syncs mirror them.
+		r.awaitCopy("bulk", time.Now())
+	}
+	var total int64
+	for _, n := range r.Nodes() {
+		used := spaceByKind(n.Path("data", "volumes"))
+		tb.Log(n.Name, used)
+		for _, bytes := range used {
+			total += bytes
+		}
+	}
+	return float64(total) / float64(files*fileSize)
+}
+
 func (s server) awaitSetAside() {
 	s.tb.Helper()
 	if !nodetest.Eventually(func() bool { return strings.Contains(s.skep().Run("volume", "ls", "--all"), "set aside") }) {
