@@ -77,7 +77,7 @@ func newHandOver(t *testing.T) *handOver {
 		t.Fatal(err)
 	}
 	h.cli.Run("secret", "create", "password", password)
-	h.cli.Run("volume", "create", "-d", "skep", "pg")
+	h.cli.Run("volume", "create", "-d", "skep", "-o", "copies=1", "pg")
 	h.cli.Run("service", "create", "-d", "--name", "db", "--no-resolve-image", "-p", "5432:5432", "--stop-grace-period", "1m",
 		"--secret", "password", "-e", "POSTGRES_PASSWORD_FILE=/run/secrets/password", "--mount", "src=pg,dst=/var/lib/postgresql/data", image)
 	return h

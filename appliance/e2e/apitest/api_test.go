@@ -179,7 +179,7 @@ func (c client) volumeFiles() {
 
 func (c client) volumes() {
 	const pg = "/skep/volumes/pg"
-	c.do("POST "+pg+"/adopt", `{"Node": "m1"}`)
+	c.do("POST "+pg+"/adopt", `{"Node": "m1", "Options": {"copies": "1"}}`) // a copy would shorten the move below
 	c.await(pg, `"State":"ready"`)
 	c.do("POST "+pg+"/fill", `{"Step": "done"}`)
 	c.do("POST "+pg+"/update", `{"Set": {"backup": "offsite"}}`)

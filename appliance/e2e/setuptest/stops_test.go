@@ -56,7 +56,7 @@ func (s *stoppable) deploy(workers ...string) {
 	for _, n := range s.Nodes()[1:] {
 		s.run("ssh root@" + n.Name + " 'skep load -q && skep tag busybox localhost:1/db' <busybox.tar")
 	}
-	s.run(`skep volume create -d skep db; skep volume move db s1
+	s.run(`skep volume create -d skep -o copies=1 db; skep volume move db s1
 		skep service create -q -d --init --no-resolve-image --name db --mount src=db,dst=/d localhost:1/db sleep 1d`)
 	s.write()
 	s.run("skep volume update db -o copies=2 -o every=1h -o failover=auto")

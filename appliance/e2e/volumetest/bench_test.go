@@ -42,7 +42,7 @@ func fill(tb testing.TB, dir string, files, size int) {
 func (r *rig) createVolume() string {
 	r.tb.Helper()
 	r.node("w1").CLI(r.tb, r.Docker).Run("volume", "create", "bulk")
-	r.skep().Run("volume", "adopt", "bulk", "--node", "w1")
+	r.skep().Run("volume", "adopt", "bulk", "--node", "w1", "-o", "copies=1")
 	return r.dir("bulk")
 }
 

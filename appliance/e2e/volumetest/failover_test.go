@@ -255,7 +255,7 @@ func BenchmarkVolumeCommits(b *testing.B) {
 		w.skep().Run("volume", "update", pg, "-o", "copies=2", "-o", "every=10s", "-o", "failover=auto")
 		w.ready()
 		rates["copied-tps"] += w.commits(length)
-		w.skep().Run("volume", "update", pg, "--rm", "failover", "--rm", "every", "--rm", "copies")
+		w.skep().Run("volume", "update", pg, "--rm", "failover", "--rm", "every", "-o", "copies=1")
 		rates["alone-tps"] += w.commits(length)
 	}
 	for metric, sum := range rates {

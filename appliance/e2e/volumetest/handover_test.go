@@ -57,7 +57,7 @@ func newNotebook(t *testing.T, home string, options ...string) *notebook {
 	create := func(args ...string) {
 		b.docker().Run(append([]string{"service", "create", "-d", "--no-resolve-image"}, args...)...)
 	}
-	b.docker().Run("volume", "create", "-d", "skep", "notes")
+	b.docker().Run("volume", "create", "-d", "skep", "-o", "copies=1", "notes")
 	b.skep().Run("volume", "move", "notes", home)
 	create("--name", "other", "--mode", "global", "--init", image, "sleep", "1d")
 	// On a hung disk its first process cannot end, and the second one runs on.

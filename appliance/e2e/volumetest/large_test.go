@@ -91,7 +91,7 @@ func newLargeDatabase(b *testing.B, gigabytes float64) largeDatabase {
 	}
 	d := largeDatabase{standing: newStandingOn(r), b: b, rows: int(gigabytes * rowsPerGigabyte)}
 	d.db.pace = time.Second / 50
-	d.skep().Run("volume", "update", pg, "--rm", "failover", "--rm", "every", "--rm", "copies")
+	d.skep().Run("volume", "update", pg, "--rm", "failover", "--rm", "every", "-o", "copies=1")
 	d.moveTo(pg, "mgr2")
 	d.db.query("ALTER SYSTEM SET max_wal_senders = 0")
 	d.db.query("ALTER SYSTEM SET wal_level = minimal")
@@ -186,7 +186,7 @@ func (d largeDatabase) measureIdleFiles() {
 awk -v n=$0 'BEGIN { for (i = 0; i < n; i++) { f = int(i / 100) "/" i; print i >f; close(f) } }'; sync -f .`
 	home := d.node(d.volumes()[pg].Home)
 	image := strings.TrimSpace(d.docker().Run("service", "inspect", "-f", "{{.Spec.TaskTemplate.ContainerSpec.Image}}", "shop_db"))
-	d.docker().Run("volume", "create", "-d", "skep", "idle")
+	d.docker().Run("volume", "create", "-d", "skep", "-o", "copies=1", "idle")
 	d.skep().Run("volume", "move", "idle", home.Name)
 	d.docker().Run("service", "create", "-q", "--no-resolve-image", "--name", "idle", "--user", "0", "--mount", "src=idle,dst=/idle",
 		image, "sh", "-c", "while date >>/idle/log; do sleep 1; done")

@@ -38,7 +38,7 @@ func (r *rig) record(beforeStop string) *ledger {
 	}
 	r.docker().Run("service", "create", "--detach", "--name", "recorder", "--constraint", "node.role==worker", "--restart-delay", "100ms",
 		"--publish", fmt.Sprintf("%d:%[1]d", recorderPort),
-		"--mount", "src=log,dst=/log,volume-driver=skep", "--mount", "src=bulk,dst=/bulk,volume-driver=skep",
+		"--mount", "src=log,dst=/log,volume-driver=skep,volume-opt=copies=1", "--mount", "src=bulk,dst=/bulk,volume-driver=skep,volume-opt=copies=1",
 		"busybox", "sh", "-c", recorder, "sh", beforeStop)
 	l := newLedger()
 	repeat(r.tb, 10*time.Millisecond, func(ctx context.Context) {
