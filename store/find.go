@@ -55,6 +55,16 @@ func (h hiddenTree) by(ix Index, key string, yield func(any) bool) {
 }
 
 //go:noinline
+func (h hiddenTree) withNamePrefix(prefix string, yield func(any) bool) {
+	t := reveal(h)
+	order, objects := t.index(ByName)
+	probe := t.schema.probes.New()
+	order.search(probe, prefix)
+	prefix = order.key(probe) // in the index's form
+	objects.Ascend(probe, func(o any) bool { return strings.HasPrefix(order.key(o), prefix) && yield(o) })
+}
+
+//go:noinline
 func (h hiddenTree) ordered(ix Index, yield func(any) bool) {
 	_, objects := reveal(h).index(ix)
 	objects.Scan(yield)

@@ -43,6 +43,11 @@ func (t *Table[T]) WithPrefix(prefix string) iter.Seq[T] {
 	return func(yield func(T) bool) { t.tree.withPrefix(prefix, func(o any) bool { return yield(o.(T)) }) }
 }
 
+// WithNamePrefix returns the objects whose names begin with prefix, ignoring case. The kind must have the index [ByName].
+func (t *Table[T]) WithNamePrefix(prefix string) iter.Seq[T] {
+	return func(yield func(T) bool) { t.tree.withNamePrefix(prefix, func(o any) bool { return yield(o.(T)) }) }
+}
+
 // By returns the objects of one group of an index, ordered by ID unless the index says
 // otherwise.
 func (t *Table[T]) By(ix Index, key string) iter.Seq[T] {
