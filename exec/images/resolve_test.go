@@ -76,3 +76,13 @@ func TestResolve_DownloadsAManifestOnce(t *testing.T) {
 		}
 	}
 }
+
+func TestDeclaredVolumes_OfAPinnedImageThatTheNodeHas(t *testing.T) {
+	n := open(t)
+	tag := serve(t, func(h http.Handler) http.Handler { return h }) + "/app:1"
+	index := indexOf([]string{runtime.GOARCH}, image(t, runtime.GOARCH, layer(t, file{name: "a"})))
+	push(t, tag, index)
+	succeeds(t, n.Pull(t.Context(), tag, "", nil, nil))
+	_, err := n.DeclaredVolumes(t.Context(), tag+"@"+digestOf(t, index), nil)
+	succeeds(t, err)
+}

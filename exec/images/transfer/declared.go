@@ -19,8 +19,12 @@ func (s *Service) DeclaredVolumes(ctx context.Context, ref string, auth *apiregi
 	if err != nil || s.store.IsHello(named) {
 		return nil, err
 	}
-	best, held := s.bestHolder(ctx, named) // held is false if no node has the image
 	rec, _, here := s.store.Catalog().Named(named)
+	var best holder
+	held := false // it stays false if no node has the image
+	if isSettled := here && catalog.DigestOf(named) != ""; !isSettled {
+		best, held = s.bestHolder(ctx, named)
+	}
 	// The name may mean a newer image on another node. Otherwise this node's image answers the question.
 	if here && (best.here || !held || best.Descriptor.Digest == rec.Target.Digest) {
 		img, err := s.store.Read(rec)
