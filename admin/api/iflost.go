@@ -16,8 +16,9 @@ type NodeLoss struct {
 	Unaffected []string
 	// Data is what only this node has, without the volumes of plain containers.
 	Data []LostData
-	// LeftBehind names the local volumes and folders of the tasks that can move to another node.
-	LeftBehind []string `json:",omitempty"`
+	// LeftBehind names the local volumes and folders of the replicas that can move to another node, and Staying those
+	// whose tasks cannot.
+	LeftBehind, Staying []string `json:",omitempty"`
 	// Notes are further facts, and what could not be checked.
 	Notes []string `json:",omitempty"`
 }

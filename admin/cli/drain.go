@@ -26,23 +26,29 @@ func warnOfDrains(cmd *cobra.Command, docker command.Cli) {
 		if !drains || tasksWait {
 			return
 		}
-		if data := localData(cmd.Context(), docker, args[0]); len(data) > 0 {
+		loss := ifLost(cmd.Context(), docker, args[0])
+		if len(loss.Staying) > 0 {
+			fmt.Fprintf(docker.Err(), "WARNING: tasks keep running on %s, because this data cannot move with them: %s. Run 'skep status' to see how to move it.\n",
+				args[0], describeData(loss.Staying))
+		}
+		if len(loss.LeftBehind) > 0 {
 			fmt.Fprintf(docker.Err(), "WARNING: tasks that move to another node start without this data, which stays on %s: %s. Run 'skep status' to see how to move them back.\n",
-				args[0], oneLine(strings.Join(data, ", ")))
+				args[0], describeData(loss.LeftBehind))
 		}
 	}
 }
 
-// localData returns the local volumes and folders that tasks would leave on a node.
-func localData(ctx context.Context, docker command.Cli, node string) (names []string) {
+func ifLost(ctx context.Context, docker command.Cli, node string) (loss api.NodeLoss) {
 	ctx, cancel := context.WithTimeout(ctx, localDataTimeout)
 	defer cancel()
-	var loss api.NodeLoss
-	if err := apiclient.Get(ctx, docker.Client(), "/skep/nodes/"+url.PathEscape(node)+"/if-lost", &loss); err != nil {
-		return nil // the drain also works on servers without that route
+	_ = apiclient.Get(ctx, docker.Client(), "/skep/nodes/"+url.PathEscape(node)+"/if-lost", &loss) // the drain also works on servers without that route
+	return loss
+}
+
+func describeData(names []string) string {
+	var described []string
+	for _, name := range names {
+		described = append(described, labelspec.DescribeData(name))
 	}
-	for _, name := range loss.LeftBehind {
-		names = append(names, labelspec.DescribeData(name))
-	}
-	return names
+	return oneLine(strings.Join(described, ", "))
 }

@@ -1,14 +1,11 @@
 package compose
 
 import (
-	"crypto/sha256"
 	"fmt"
 	slash "path"
-	"regexp"
 	"slices"
 	"strings"
 
-	"github.com/docker/cli/cli/compose/convert"
 	"github.com/docker/cli/cli/compose/types"
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/mount"
@@ -16,7 +13,7 @@ import (
 
 	"skep/store/labelspec"
 	"skep/store/object"
-	"skep/store/warning"
+	"skep/store/volumes"
 )
 
 // An anonymous volume is a mount without a source, or a path that the image declares with VOLUME. Compose hands it
@@ -45,7 +42,6 @@ type anonymous struct {
 type declared struct {
 	paths []string
 	known bool
-	err   error
 }
 
 // nameAll looks up the images of all services, and then names their anonymous volumes.
@@ -62,13 +58,14 @@ func (r *anonymous) nameAll() {
 		images[s.Image] = d
 		if r.stack.swarm.ImageVolumes != nil {
 			lookups.Go(func() error {
-				d.paths, d.err = r.stack.swarm.ImageVolumes(s.Image)
-				d.known = d.err == nil
+				var err error
+				d.paths, err = r.stack.swarm.ImageVolumes(s.Image)
+				d.known = err == nil
 				return nil
 			})
 		}
 	}
-	_ = lookups.Wait() // each has noted its error
+	_ = lookups.Wait() // the swarm looks again at an image that is unknown here
 	for i := range services {
 		// A job is meant to start with empty volumes on each run.
 		if s := &services[i]; !isJob(s) {
@@ -91,8 +88,6 @@ func (r *anonymous) anonymousTargets(s *types.ServiceConfig, image *declared) (t
 				paths = append(paths, m.Target)
 			}
 		}
-	case image.err != nil:
-		r.warn(keyPath{"services", s.Name, "image"}, warning.ImageNotInspected, "cannot inspect the image, so if it declares volumes, their data is lost whenever the task is replaced: %v", image.err)
 	}
 	var options container.HostConfig
 	_ = labelspec.Apply(s.Labels, &container.Config{}, &options) // the swarm refuses a wrong label
@@ -115,12 +110,11 @@ func mountAt(s *types.ServiceConfig, target string) int {
 	return slices.IndexFunc(s.Volumes, func(v types.ServiceVolumeConfig) bool { return slash.Clean(v.Target) == target })
 }
 
-// nameVolume names the anonymous volume at a path. The volume stays anonymous if two containers would write to it
-// during an update, or if the change alone would replace a task that has data in it.
+// nameVolume names the anonymous volume at a path. It stays anonymous if a pre-deploy command would write to it too, or
+// if the service's only task has it already.
 func (r *anonymous) nameVolume(s *types.ServiceConfig, target string) {
 	at := keyPath{"services", s.Name}
 	name := r.anonymousName(s, target)
-	const emptied = "%s is an anonymous volume, which is emptied whenever the task is replaced"
 	deployedMount, alreadyNamed := r.runningMount(s, target)
 	first := name + ".1" // the volume of the first replica
 	// A volume of that name may be left from an earlier deployment, as a swarm volume or as a local one.
@@ -129,22 +123,15 @@ func (r *anonymous) nameVolume(s *types.ServiceConfig, target string) {
 		ofSwarm, local = r.stack.swarm.HasVolume(first)
 	}
 	_, exists := r.stack.task(s)
-	overlaps := r.overlaps(s)
+	overlaps := s.Deploy.Labels[labelspec.PreDeploy] != ""
 	wasAnonymous := exists && (deployedMount == nil || deployedMount.Source == "")
 	switch {
 	case overlaps && alreadyNamed:
-		r.fail(at, "its data at %s is in volume %s, to which two containers would write at once, because the service uses start-first or skep.pre-deploy: "+
+		r.fail(at, "its data at %s is in volume %s, to which two containers would write at once, because the service uses skep.pre-deploy: "+
 			"define that volume as external and mount it there, or mount a tmpfs there if the data need not be kept", target, first)
 		return
-	case overlaps:
-		r.warnOfItem(at, target, warning.AnonymousVolumeOverlaps, emptied+", because the new container starts while the old one still runs", target)
-		return
-	case ofSwarm || local: // a volume of that name exists already, and the service gets its data back
-	case wasAnonymous && r.keepsTask(s, target, deployedMount): // naming the volume would replace the task, and lose its data
-		r.warnOfItem(at, target, warning.AnonymousVolumeKept, emptied+". To keep its data, mount a named volume there, and copy the files to it", target)
-		return
-	case wasAnonymous:
-		r.warnOfItem(at, target, warning.AnonymousVolumeNamed, "the data that its current task has at %s is lost when that task is replaced, because the volume is kept only from this deploy on", target)
+	case overlaps, wasAnonymous && HasOneTask(s) && !local:
+		return // the swarm keeps the data, which a volume with a new name would hide
 	}
 	config := types.VolumeConfig{Name: name + perSlot}
 	switch {
@@ -174,20 +161,6 @@ func (r *anonymous) nameVolume(s *types.ServiceConfig, target string) {
 	}
 }
 
-// overlaps is [Overlaps], except for a service that is updated stop-first whatever its file says,
-// because it writes to a named volume that two of its tasks must not share.
-func (r *anonymous) overlaps(s *types.ServiceConfig) bool {
-	isExclusive := func(v types.ServiceVolumeConfig) bool {
-		config, isNamed := r.config.Volumes[v.Source]
-		isPlain := (config.Driver == "" || config.Driver == "local") && len(config.DriverOpts) == 0 && !config.External.External
-		isOfSwarm := isPlain || config.Driver == object.VolumeDriver && config.DriverOpts["shared"] != "true"
-		isAnonymous := strings.HasPrefix(v.Source, r.anonymousName(s, v.Target))
-		return isNamed && isOfSwarm && !v.ReadOnly && !isAnonymous
-	}
-	stopsFirst := HasOneTask(s) && s.Deploy.Labels[labelspec.PreDeploy] == "" && slices.ContainsFunc(s.Volumes, isExclusive)
-	return Overlaps(s) && !stopsFirst
-}
-
 // runningMount returns the mount that the service has at a path in the swarm, or nil, and whether
 // an earlier deployment has named its volume with [anonymous.nameVolume].
 func (r *anonymous) runningMount(s *types.ServiceConfig, target string) (_ *mount.Mount, named bool) {
@@ -201,33 +174,6 @@ func (r *anonymous) runningMount(s *types.ServiceConfig, target string) (_ *moun
 	return nil, false
 }
 
-// keepsTask reports whether a deployed service has an anonymous volume at a path, and has the same image and the
-// same mount there in the file. This deployment may then leave its task running. had is its deployed mount, or nil.
-func (r *anonymous) keepsTask(s *types.ServiceConfig, target string, had *mount.Mount) bool {
-	spec, exists := r.stack.spec(s)
-	inFile := mountAt(s, target) >= 0
-	onlyFromImage := had == nil && !inFile
-	anonymousInBoth := had != nil && had.Source == "" && inFile
-	sameMount := onlyFromImage || anonymousInBoth
-	return exists && sameMount && spec.Labels[convert.LabelImage] == s.Image
-}
-
 func (r *anonymous) anonymousName(s *types.ServiceConfig, target string) string {
-	return VolumeName(r.stack.name+"_"+s.Name+"_anon", "."+slash.Clean(target))
-}
-
-var (
-	plainKey = regexp.MustCompile(`^\.(/[\w-]+)*$`)
-	notPlain = regexp.MustCompile(`[^\w-]+`)
-)
-
-// VolumeName returns the name of the volume that stands for a path: prefix.data.db for ./data/db. If that form would
-// be ambiguous or too long, the name also has a hash of the path, so that different paths get different names.
-func VolumeName(prefix, key string) string {
-	const longest = 100
-	words := strings.TrimRight("."+strings.Trim(notPlain.ReplaceAllString(key, "."), "."), ".")
-	if plainKey.MatchString(key) && len(words) <= longest {
-		return prefix + words
-	}
-	return fmt.Sprintf("%s-%.4x%s", prefix, sha256.Sum256([]byte(key)), words[:min(len(words), longest)])
+	return volumes.AnonymousPrefix(r.stack.name+"_"+s.Name, target)
 }

@@ -87,11 +87,6 @@ func HasOneTask(s *types.ServiceConfig) bool {
 	return !strings.HasPrefix(s.Deploy.Mode, "global") && (s.Deploy.Replicas == nil || *s.Deploy.Replicas <= 1)
 }
 
-// Overlaps reports whether a new container of a service may run at the same time as the one that it replaces.
-func Overlaps(s *types.ServiceConfig) bool {
-	return startsFirst(s) || s.Deploy.Labels[labelspec.PreDeploy] != ""
-}
-
 func startsFirst(s *types.ServiceConfig) bool {
 	does := func(c *types.UpdateConfig) bool { return c != nil && c.Order == "start-first" }
 	return does(s.Deploy.UpdateConfig) || does(s.Deploy.RollbackConfig)

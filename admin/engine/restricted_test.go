@@ -11,7 +11,7 @@ import (
 )
 
 func TestOperator_ServiceTellsNodesWhoChoseItsWork(t *testing.T) {
-	scaled := merged(t, mounting(t, "data"), `{"Mode":{"Replicated":{"Replicas":3}}}`)
+	scaled := merged(t, mounting(t, "data"), `{"Mode":{"Replicated":{"Replicas":0}}}`)
 	steps := []struct {
 		name        string
 		role        admin.Role

@@ -10,7 +10,6 @@ import (
 	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/swarm"
 
-	"skep/admin/api"
 	"skep/admin/engine"
 	"skep/admin/engine/hostapi"
 	"skep/store"
@@ -109,46 +108,6 @@ func TestTraps_ANewImageMayStartBeforeItsMigration(t *testing.T) {
 	silentOn(t, reply, "waits for job db")
 }
 
-func TestTraps_ATaskThatMayLeaveItsDataIsNamed(t *testing.T) {
-	const moves = "starts on another node"
-	w := newVolumeSwarm(t)
-	local := func(name string) mount.Mount { return mount.Mount{Type: mount.TypeVolume, Source: name} }
-	db := withMounts("db", 1, local("pg"))
-	warnsOf(t, w.create(db), moves)
-	silentOn(t, w.update(db), moves)
-	db.TaskTemplate.ForceUpdate++
-	warnsOf(t, w.update(db), moves) // docker stack deploy prints only the warnings of updates
-	db.Labels = map[string]string{labelspec.Anywhere: "pg"}
-	db.TaskTemplate.ForceUpdate++
-	silentOn(t, w.update(db), moves)
-	db.Labels = nil
-	db.TaskTemplate.Placement = &swarm.Placement{Constraints: []string{"node.hostname==wrk1"}}
-	silentOn(t, w.update(db), moves)
-	db.TaskTemplate.Placement = nil
-	warnsOf(t, w.update(db), moves)
-	silentOn(t, w.create(withMounts("off", 0, local("off"))), moves)
-	warnsOf(t, w.create(withMounts("wiki", 1, mount.Mount{Type: mount.TypeBind, Source: "/srv/wiki"})), moves)
-	silentOn(t, w.create(withMounts("replicas", 2, local("cache"))), moves)
-	silentOn(t, w.create(withMounts("tied", 1, swarmMount("rows"), local("spool"))), moves)
-}
-
-func TestTraps_StartFirstWarnsOfTwoWritersOnAShare(t *testing.T) {
-	w := newVolumeSwarm(t)
-	nfs := &mount.VolumeOptions{DriverConfig: &mount.Driver{Options: map[string]string{"type": "nfs", "o": "addr=127.0.0.1", "device": ":/pg"}}}
-	for name, m := range map[string]mount.Mount{
-		"share":    {Type: mount.TypeVolume, Source: "pg", VolumeOptions: nfs},
-		"anywhere": {Type: mount.TypeBind, Source: "/mnt/pg"},
-	} {
-		spec := withMounts(name, 1, m)
-		spec.Labels = map[string]string{labelspec.Anywhere: "/mnt"}
-		spec.UpdateConfig = &swarm.UpdateConfig{Order: swarm.UpdateOrderStartFirst}
-		warnsOf(t, w.create(spec), "both write")
-		spec.Mode.Replicated.Replicas = new(uint64(2))
-		spec.TaskTemplate.ForceUpdate++
-		silentOn(t, w.update(spec), "both write")
-	}
-}
-
 func TestTraps_ADatabaseKeepsItsPassword(t *testing.T) {
 	const keeps = "keeps its current password"
 	w := newVolumeSwarm(t)
@@ -220,15 +179,6 @@ func TestTraps_ReadOnlyDoesNotCoverLaterMounts(t *testing.T) {
 	}
 }
 
-func TestTraps_AnAnonymousVolumeIsNamedBeforeItHasData(t *testing.T) {
-	w := newVolumeSwarm(t)
-	anonymous := mount.Mount{Type: mount.TypeVolume}
-	db := withMounts("db", 1, anonymous)
-	warnsOf(t, w.create(db), "anonymous")
-	silentOn(t, w.update(db), "anonymous")
-	silentOn(t, w.create(withMounts("replicas", 2, anonymous)), "anonymous")
-}
-
 // ofRichImage are containers whose image has a health check, and declares the volumes /data0 and /rows.
 type ofRichImage struct{ hostapi.Containers }
 
@@ -254,48 +204,9 @@ func (w *volumeSwarm) runHere(name string) {
 	})
 }
 
-func TestTraps_EachReleaseThatHarmsDataSaysSo(t *testing.T) {
-	w := newReleaseSwarm(t, func(c *engine.Config) { c.Containers = ofRichImage{c.Containers} })
-	w.do("POST /networks/create", `{"Name":"back","Driver":"overlay"}`, "")
-	db := idle("db", "1")
-	db.Mode.Replicated.Replicas = new(uint64(1))
-	db.UpdateConfig = &swarm.UpdateConfig{Order: swarm.UpdateOrderStartFirst}
-	db.TaskTemplate.Networks = []swarm.NetworkAttachmentConfig{{Target: "back"}}
-	db.TaskTemplate.ContainerSpec.Mounts = []mount.Mount{{Type: mount.TypeVolume, Source: "named", Target: "/data0"}}
-	expect := func(check func(*testing.T, string, string), reply api.ReleaseReply) {
-		t.Helper()
-		check(t, fmt.Sprint(reply.Warnings), "both write")
-		check(t, fmt.Sprint(reply.Warnings), "anonymous volume 4f2c81d0")
-	}
-	warnsOf(t, fmt.Sprint(w.release(db).Warnings), "both write")
-	w.runHere("s_db")
-	expect(silentOn, w.release(db))
-	db.Labels["team"] = "a"
-	expect(silentOn, w.release(db))
-	for _, variable := range []string{"A=1", "A=2"} {
-		db.TaskTemplate.ContainerSpec.Env = []string{variable}
-		expect(warnsOf, w.release(db))
-	}
-	expect(warnsOf, w.request("rollback", api.RollbackRequest{To: 1}))
-	silentOn(t, w.update(w.stored("s_db").Spec), "both write")
-}
-
-func TestTraps_ARollbackNamesTheDataThatItLeaves(t *testing.T) {
-	w := newReleaseSwarm(t)
-	db := idle("db", "1")
-	db.Mode.Replicated.Replicas = new(uint64(1))
-	db.TaskTemplate.ContainerSpec.Mounts = []mount.Mount{{Type: mount.TypeVolume, Source: "pg", Target: "/data"}}
-	db.TaskTemplate.Placement = &swarm.Placement{Constraints: []string{"node.hostname==wrk1"}}
-	w.release(db)
-	db.TaskTemplate.Placement = nil
-	w.release(db)
-	w.runHere("s_db")
-	warnsOf(t, fmt.Sprint(w.request("rollback", api.RollbackRequest{To: 1}).Warnings), "stays behind")
-}
-
 func TestTraps_AnUpdateKnowsWhatTheImageDeclares(t *testing.T) {
 	w := newVolumeSwarm(t, func(c *engine.Config) { c.Containers = ofRichImage{c.Containers} })
-	db := withMounts("db", 1, mount.Mount{Type: mount.TypeVolume, Source: "named"})
+	db := withMounts("db", 1, swarmMount("named", "shared=true"))
 	db.Labels = map[string]string{labelspec.Health: labelspec.HealthReport}
 	w.create(db)
 	w.runHere("db")
@@ -303,10 +214,13 @@ func TestTraps_AnUpdateKnowsWhatTheImageDeclares(t *testing.T) {
 	db.TaskTemplate.ForceUpdate++
 	reply := w.update(db)
 	warnsOf(t, reply, "unhealthy")
+	silentOn(t, reply, "anonymous") // the node hands it on
+	db.UpdateConfig = &swarm.UpdateConfig{Order: swarm.UpdateOrderStartFirst}
+	db.TaskTemplate.ForceUpdate++
+	reply = w.update(db)
 	warnsOf(t, reply, "anonymous volume 4f2c81d0")
 	silentOn(t, reply, "anonymous volume named")
-	warnsOf(t, w.revert("db"), "anonymous volume 4f2c81d0")
-	db.TaskTemplate.ForceUpdate--
+	db.UpdateConfig = nil
 	db.TaskTemplate.Placement = &swarm.Placement{Constraints: []string{"node.hostname!=wrk1"}}
 	silentOn(t, w.update(db), "anonymous")
 	db.TaskTemplate.Placement.Constraints = []string{"node.hostname==wrk1"}
@@ -327,48 +241,6 @@ func TestTraps_AWorkerSaysThatItCannotAskAboutANewVolume(t *testing.T) {
 	n.call(t, "POST /volumes/create", `{"Name":"own"}`)
 	_, reply = n.call(t, "POST /containers/create", `{"Image":"base","HostConfig":{"Binds":["own:/data"]}}`)
 	warnsOf(t, reply, `"Warnings":[]`)
-}
-
-func TestTraps_DockersStackDeployLearnsOfTwoWritersBeforeItStartsThem(t *testing.T) {
-	w := newVolumeSwarm(t)
-	db := withMounts("s_db", 1, mount.Mount{Type: mount.TypeVolume, Source: "pg"})
-	db.Labels = map[string]string{api.StackLabel: "s"}
-	db.UpdateConfig = &swarm.UpdateConfig{Order: swarm.UpdateOrderStartFirst}
-	w.create(db) // that client drops this reply
-	warnsOf(t, w.update(db), "both write")
-}
-
-func TestTraps_ASecondReplicaSharesOrLacksTheData(t *testing.T) {
-	const shares = "with more replicas, those on the same node"
-	w := newVolumeSwarm(t)
-	for name, tt := range map[string]struct {
-		mount mount.Mount
-		check func(*testing.T, string, string)
-	}{
-		"volume":    {mount.Mount{Type: mount.TypeVolume, Source: "pg"}, warnsOf},
-		"directory": {mount.Mount{Type: mount.TypeBind, Source: "/srv/pg"}, warnsOf},
-		"slots":     {mount.Mount{Type: mount.TypeVolume, Source: "pg{{.Task.Slot}}"}, silentOn},
-		"reader":    {mount.Mount{Type: mount.TypeVolume, Source: "pages", ReadOnly: true}, silentOn},
-	} {
-		silentOn(t, w.create(withMounts(name, 1, tt.mount)), shares)
-		tt.check(t, w.update(withMounts(name, 2, tt.mount)), shares)
-		for _, replicas := range []uint64{3, 0, 2} {
-			silentOn(t, w.update(withMounts(name, replicas, tt.mount)), shares)
-		}
-	}
-}
-
-func TestTraps_AReleaseSaysThatATaskMayLeaveItsDirectory(t *testing.T) {
-	const moves = "starts on another node"
-	w := newReleaseSwarm(t)
-	db := idle("db", "1")
-	db.Mode.Replicated.Replicas = new(uint64(1))
-	c := db.TaskTemplate.ContainerSpec
-	c.Mounts = []mount.Mount{{Type: mount.TypeBind, Source: "/srv/pg", Target: "/data"}}
-	warnsOf(t, fmt.Sprint(w.release(db).Warnings), moves)
-	w = newReleaseSwarm(t)
-	c.Mounts = append(c.Mounts, mount.Mount{Type: mount.TypeVolume, Source: "wal", Target: "/wal"})
-	silentOn(t, fmt.Sprint(w.release(db).Warnings), moves)
 }
 
 func TestTraps_AnUpdateOfReplicasKnowsTheirImagesHealthCheck(t *testing.T) {

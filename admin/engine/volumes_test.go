@@ -189,7 +189,6 @@ func TestVolumes_ServicesAreRefusedBeforeAnythingChanges(t *testing.T) {
 		change(&spec)
 		return spec
 	}
-	first := &swarm.UpdateConfig{Order: swarm.UpdateOrderStartFirst}
 	job := swarm.ServiceMode{ReplicatedJob: &swarm.ReplicatedJob{MaxConcurrent: new(uint64(2)), TotalCompletions: new(uint64(4))}}
 	for refusal, spec := range map[string]swarm.ServiceSpec{
 		"supports only backup":          withMounts("new", 1, swarmMount("data", "copys=2")),
@@ -205,11 +204,9 @@ func TestVolumes_ServicesAreRefusedBeforeAnythingChanges(t *testing.T) {
 		"volume move near wrk1":         withMounts("new", 1, swarmMount("far"), swarmMount("near")),
 		"volume adopt old --node node1": withMounts("new", 1, swarmMount("old")),
 		"secret offsite, which should describe the backup target, does not exist": withMounts("new", 1, swarmMount("data", "backup=offsite")),
-		"the global service":                with(func(s *swarm.ServiceSpec) { s.Mode = swarm.ServiceMode{Global: &swarm.GlobalService{}} }),
-		"2 tasks of service new":            with(func(s *swarm.ServiceSpec) { s.Mode = job }),
-		"with the update order start-first": with(func(s *swarm.ServiceSpec) { s.UpdateConfig = first }),
-		"start-first, two tasks":            with(func(s *swarm.ServiceSpec) { s.RollbackConfig = first }),
-		"2 tasks of service db would wr":    withMounts("db", 2, swarmMount("pg", "copies=2")),
+		"the global service":             with(func(s *swarm.ServiceSpec) { s.Mode = swarm.ServiceMode{Global: &swarm.GlobalService{}} }),
+		"2 tasks of service new":         with(func(s *swarm.ServiceSpec) { s.Mode = job }),
+		"2 tasks of service db would wr": withMounts("db", 2, swarmMount("pg", "copies=2")),
 	} {
 		w.put(spec, refusal)
 	}
@@ -364,7 +361,7 @@ func TestVolumes_StackPlanKnowsItsEarlierSteps(t *testing.T) {
 			"volumes:\n  pg: {driver: skep, driver_opts: {copies: 2, backup: offsite}}\n"
 		return w.do("POST /skep/stacks/shop/plan", api.StackRequest{Compose: file}, refusal)
 	}
-	plan("pg:/d", "would both write to volume shop_pg")
+	plan("pg:/d", "") // the services of a stack share it
 	if steps := plan("pg:/d:ro", ""); !strings.Contains(steps, `"DriverConfig":{"Name":"skep","Options":{"backup":"offsite","copies":"2"}}`) {
 		t.Errorf("the driver is not in %s", steps)
 	}

@@ -3,12 +3,12 @@ package engine_test
 import (
 	"context"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
 
 	"github.com/moby/moby/api/types/container"
-	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/admin/engine"
@@ -40,29 +40,6 @@ func TestTraps_ADryRunIsNeverIgnored(t *testing.T) {
 	w.do("POST /skep/volumes/pg/restore", `{"dry_run":false,"dryrun":true,"Later":1}`, "no volume pg")
 }
 
-func TestTraps_StartFirstWarnsOfTwoWriters(t *testing.T) {
-	w := newVolumeSwarm(t)
-	w.do("POST /volumes/create", `{"Name":"common","Driver":"skep","DriverOpts":{"shared":"true"}}`, "")
-	for name, tt := range map[string]struct {
-		mount mount.Mount
-		warns bool
-	}{
-		"local":     {mount: mount.Mount{Type: mount.TypeVolume, Source: "pg"}, warns: true},
-		"directory": {mount: mount.Mount{Type: mount.TypeBind, Source: "/srv/pg"}, warns: true},
-		"reader":    {mount: mount.Mount{Type: mount.TypeVolume, Source: "pages", ReadOnly: true}},
-		"shared":    {mount: mount.Mount{Type: mount.TypeVolume, Source: "common"}},
-	} {
-		spec := withMounts(name, 1, tt.mount)
-		if reply := w.do("POST /services/create", spec, ""); strings.Contains(reply, "both write") {
-			t.Errorf("%s, with stop-first: %s", name, reply)
-		}
-		spec.UpdateConfig = &swarm.UpdateConfig{Order: swarm.UpdateOrderStartFirst}
-		if reply := w.update(spec); strings.Contains(reply, "both write") != tt.warns {
-			t.Errorf("%s: %s", name, reply)
-		}
-	}
-}
-
 func TestTraps_AnUpdateWarnsIfHealthCannotStopIt(t *testing.T) {
 	w := newVolumeSwarm(t)
 	for health, warns := range map[string]bool{labelspec.HealthReport: true, labelspec.HealthEnforce: false} {
@@ -81,7 +58,7 @@ func TestTraps_AnUpdateWarnsIfHealthCannotStopIt(t *testing.T) {
 	}
 }
 
-func TestTraps_AContainerWarnsOfAVolumeWhoseDataIsElsewhere(t *testing.T) {
+func TestContainers_GetNoEmptyTwinOfAVolume(t *testing.T) {
 	elsewhere := func(c *engine.Config) {
 		c.VolumesElsewhere = func(_ context.Context, names []string) ([]string, error) {
 			return slices.DeleteFunc(slices.Clone(names), func(name string) bool { return name == "own" }), nil
@@ -93,16 +70,18 @@ func TestTraps_AContainerWarnsOfAVolumeWhoseDataIsElsewhere(t *testing.T) {
 	} {
 		call(t, "POST /volumes/create", `{"Name":"twin"}`)
 		call(t, "POST /volumes/create", `{"Name":"share","DriverOpts":{"type":"nfs","o":"addr=127.0.0.1","device":":/pg"}}`)
-		for host, warns := range map[string]bool{
-			`{"Binds":["pg:/data"]}`:   true,
-			`{"Binds":["twin:/data"]}`: true,
-			`{"Mounts":[{"Type":"volume","Source":"wal","Target":"/data"}]}`:                                                  true,
-			`{"Mounts":[{"Type":"volume","Source":"l1","Target":"/data","VolumeOptions":{"DriverConfig":{"Name":"local"}}}]}`: true,
-			`{"Binds":["share:/a","own:/b","/srv:/c"]}`:                                                                       false,
+		const refused, warned, plain = `409 .*the label skep.data.anywhere=`, `201 .*to reach the data`, `201 .*"Warnings":\[\]`
+		for body, want := range map[string]string{
+			`"HostConfig":{"Binds":["pg:/data"]}`:                                         refused,
+			`"HostConfig":{"Binds":["twin:/data"]}`:                                       warned,
+			`"HostConfig":{"Mounts":[{"Type":"volume","Source":"wal","Target":"/data"}]}`: refused,
+			`"HostConfig":{"Mounts":[{"Type":"volume","Source":"l1","Target":"/data","VolumeOptions":{"DriverConfig":{"Name":"local"}}}]}`: refused,
+			`"HostConfig":{"Binds":["share:/a","own:/b","/srv:/c"]}`:                                                                       plain,
+			`"HostConfig":{"Binds":["meant:/data"]},"Labels":{"skep.data.anywhere":"meant"}`:                                               plain,
 		} {
-			status, text := call(t, "POST /containers/create", `{"Image":"base","HostConfig":`+host+`}`)
-			if status != 201 || strings.Contains(text, "to reach the data") != warns {
-				t.Errorf("%s, %s: %d %s", role, host, status, text)
+			status, text := call(t, "POST /containers/create", `{"Image":"base",`+body+`}`)
+			if !regexp.MustCompile(want).MatchString(fmt.Sprint(status, " ", text)) {
+				t.Errorf("%s, %s: %d %s", role, body, status, text)
 			}
 		}
 	}

@@ -10,11 +10,11 @@ import (
 	"github.com/docker/cli/cli/compose/types"
 
 	"skep/admin/api"
-	"skep/admin/compose"
 	"skep/admin/release"
 	"skep/exec/filetree"
 	"skep/store/labelspec"
 	"skep/store/object"
+	"skep/store/volumes"
 )
 
 // Mounts can be nested, such as ./data and ./data/db, and under Compose they then see the same files. So each mount is
@@ -47,7 +47,7 @@ type Version struct {
 }
 
 // volumeName returns the name of the volume for a path, given the path's key.
-func volumeName(stack, key string) string { return compose.VolumeName(stack+"_dir", key) }
+func volumeName(stack, key string) string { return volumes.NameForPath(stack+"_dir", key) }
 
 // folderFor returns the volume that stands for exactly the path of a mount. The swarm may have it already.
 func folderFor(s *Swarm, m *Path) *Folder {

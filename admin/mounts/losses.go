@@ -14,6 +14,7 @@ import (
 	"skep/admin/compose"
 	"skep/admin/release"
 	"skep/exec/filetree"
+	"skep/store/labelspec"
 	"skep/store/object"
 )
 
@@ -33,8 +34,9 @@ func outline(p *compose.Project, s *types.ServiceConfig) *swarm.ServiceSpec {
 		}
 		c.Mounts = append(c.Mounts, m)
 	}
+	labels := map[string]string{convert.LabelImage: s.Image, convert.LabelNamespace: p.Name, labelspec.Anywhere: s.Deploy.Labels[labelspec.Anywhere]}
 	return &swarm.ServiceSpec{
-		Annotations:  swarm.Annotations{Name: p.Name + "_" + s.Name, Labels: map[string]string{convert.LabelImage: s.Image}},
+		Annotations:  swarm.Annotations{Name: p.Name + "_" + s.Name, Labels: labels},
 		TaskTemplate: swarm.TaskSpec{ContainerSpec: c},
 	}
 }
@@ -46,7 +48,10 @@ func VolumeOf(p *compose.Project, m types.ServiceVolumeConfig) string {
 
 // succession pairs the deployed services with those of the file.
 func succession(in Input) release.Succession {
-	change := release.Succession{Stack: in.Project.Name, Running: in.Swarm.Services}
+	change := release.Succession{Stack: in.Project.Name, Running: in.Swarm.Services, Volumes: map[string]map[string]string{}}
+	for name, v := range in.Swarm.Volumes {
+		change.Volumes[name] = v.Labels
+	}
 	for _, s := range services(in.Project) {
 		change.Wanted = append(change.Wanted, *outline(in.Project, s))
 	}

@@ -29,14 +29,14 @@ type Named struct {
 	As        object.MountKind
 	// holders are the nodes that already have a local volume of that name.
 	holders []*Node
+	// ofProject is false in a Swarm stack file, whose services get no constraints that Docker's client would not send.
+	ofProject bool
 }
 
 // NamedVolumes returns the volumes of which [Decide] has to know whether nodes have them as local ones.
 func NamedVolumes(p *compose.Project) (names []string) {
 	for _, v := range findNamed(p) {
-		if p.Specification {
-			names = append(names, v.Name)
-		}
+		names = append(names, v.Name)
 	}
 	return names
 }
@@ -45,7 +45,7 @@ func NamedVolumes(p *compose.Project) (names []string) {
 func findNamed(p *compose.Project) (list []*Named) {
 	for _, key := range slices.Sorted(maps.Keys(p.Config.Volumes)) {
 		c := p.Config.Volumes[key]
-		v := &Named{key: key, Name: cmp.Or(c.Name, p.Name+"_"+key), config: c}
+		v := &Named{key: key, Name: cmp.Or(c.Name, p.Name+"_"+key), config: c, ofProject: p.Specification}
 		v.users = slices.DeleteFunc(services(p), func(s *types.ServiceConfig) bool { return !slices.ContainsFunc(s.Volumes, v.isMountedBy) })
 		// Many projects write "driver: local" without meaning to ask for anything.
 		byDefault := c.Driver == "" || c.Driver == "local" && p.Specification
@@ -138,7 +138,7 @@ func (v *Named) needsHolder(s *types.ServiceConfig) bool {
 	reachable := slices.ContainsFunc(v.holders, func(n *Node) bool { return n.Suits(s) })
 	usesLocal := v.As == object.MountLocal && slices.Contains(v.users, s)
 	expectsOneVolume := v.config.External.External || compose.HasOneTask(s)
-	return usesLocal && reachable && expectsOneVolume
+	return v.ofProject && usesLocal && reachable && expectsOneVolume
 }
 
 // IsNew reports whether the deploy has to create the volume, with [Named.Request].
@@ -159,9 +159,6 @@ func (v *Named) decisions(swarm *Swarm) (list []object.MountDecision) {
 	for _, s := range v.users {
 		d := object.MountDecision{Service: swarm.NameOf(s), Source: v.Name, As: v.As, Data: v.Name}
 		d.Target = s.Volumes[slices.IndexFunc(s.Volumes, v.isMountedBy)].Target
-		// A service that has run without waiting keeps Docker's behaviour: its users may rely on it.
-		waited := swarm.stored(func(o object.MountDecision) bool { return o.Service == d.Service && o.Data == v.Name }).Waits
-		d.Waits = v.As == object.MountLocal && (waited || !swarm.RunsWith(s, v.Name))
 		list = append(list, d)
 	}
 	return list

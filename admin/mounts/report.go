@@ -12,7 +12,6 @@ import (
 	"github.com/docker/cli/cli/compose/types"
 
 	"skep/admin/compose"
-	"skep/store/labelspec"
 	"skep/store/object"
 	"skep/store/warning"
 )
@@ -45,8 +44,7 @@ func (p Plan) Lines(in Input) (all, news []string) {
 		for _, user := range v.users {
 			users = append(users, user.Name)
 		}
-		// For the local volumes of a stack file, the warning is the news.
-		add(fmt.Sprintf("%s: %s %s", strings.Join(users, ", "), v.Name, v.outcome()), in.Project.Specification && v.isNews(s))
+		add(fmt.Sprintf("%s: %s %s", strings.Join(users, ", "), v.Name, v.outcome()), v.isNews(s))
 	}
 	return append(all, in.Project.Notes...), append(news, in.Project.News...)
 }
@@ -141,14 +139,6 @@ func rewriteWarnings(in Input, p Plan) {
 		if in.Checkout.Dir != "" && !slices.ContainsFunc(p.Paths, func(m *Path) bool { return m.Source == source }) {
 			relative, _ := filepath.Rel(in.Checkout.Dir, source) // the same in every checkout
 			in.warn(warning.FolderNotMounted, cmp.Or(relative, source), "%s: it has no effect: no service mounts that path", in.Project.Folders[source].Place)
-		}
-	}
-	for _, v := range p.Named {
-		meantLocal := v.config.Labels[labelspec.Local] == "true" || v.config.External.External || slices.ContainsFunc(v.users, isGlobal)
-		isNewInStackFile := !in.Project.Specification && v.standingKind(in.Swarm) == ""
-		if isNewInStackFile && !meantLocal {
-			in.warn(warning.VolumeIsLocal, v.Name, "volume %s is local, as in Docker: each node has its own, and its data never moves. For one volume that follows its tasks, "+
-				"write volumes: {%s: {driver: skep}}, or once it has data, run 'skep volume adopt %[1]s --node NODE'", v.Name, v.key)
 		}
 	}
 	// A path may have become a new volume only because the node with its data did not answer.

@@ -139,16 +139,12 @@ func TestRule4_ANamedVolumeIsOneVolume(t *testing.T) {
 	}
 
 	w := world{stackFile: true}
-	w.expect(t, file, "write volumes: {vol: {driver: skep}}")
+	w.expect(t, "services: {db: {image: db, volumes: [vol:/d]}}\nvolumes: {vol: }", "s_vol is a new swarm volume")
+	w.expect(t, "services: {db: {image: db, volumes: [vol:/d], deploy: {labels: {skep.data.anywhere: vol}}}}\nvolumes: {vol: }", "s_vol is a local volume")
+	w.expect(t, file, "s_vol is a local volume")
 	w = w.deployed(t, file)
-	if got := w.outcome(t, file); strings.Contains(got, "driver: skep") || !w.deployed(t, file).decided[0].Waits {
-		t.Errorf("the second deploy warns again, or ends the waiting: %s", got)
-	}
 	w.stackFile, w.decided = false, nil
 	w.expect(t, file, "s_vol is a local volume")
-	if w.deployed(t, file).decided[0].Waits {
-		t.Error("a service of an earlier version has begun to wait for its node")
-	}
 }
 
 func TestRule5_NoDataIsSwappedForSomethingEmpty(t *testing.T) {

@@ -76,8 +76,17 @@ type namedFacts struct {
 func namedRules() []rule[namedFacts] {
 	return []rule[namedFacts]{
 		{when: "already exists", then: "the kind that it already is", kind: func(f namedFacts) object.MountKind { return f.earlier }},
-		row("is in a Swarm stack file", object.MountLocal, func(f namedFacts) bool { return !f.ofProject }),
+		row("is in a Swarm stack file, and is external or mounted only by replicas", object.MountLocal, func(f namedFacts) bool {
+			hasOneTask := slices.ContainsFunc(f.volume.users, compose.HasOneTask)
+			return !f.ofProject && (f.volume.config.External.External || !hasOneTask)
+		}),
 		row("has the label `skep.local=true`", object.MountLocal, func(f namedFacts) bool { return f.volume.config.Labels[labelspec.Local] == "true" }),
+		row("is listed in `skep.data.anywhere` by a service of a Swarm stack file", object.MountLocal, func(f namedFacts) bool {
+			return !f.ofProject && slices.ContainsFunc(f.volume.users, func(s *types.ServiceConfig) bool {
+				isAnywhere := labelspec.DataAnywhere(s.Deploy.Labels)
+				return isAnywhere(f.volume.key) || isAnywhere(f.volume.Name)
+			})
+		}),
 		row("is mounted by a service that is global, has `max_replicas_per_node`, or has replicas with a host port", object.MountLocal, func(f namedFacts) bool {
 			return slices.ContainsFunc(f.volume.users, asksForSeveralNodes)
 		}),

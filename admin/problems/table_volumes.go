@@ -10,9 +10,14 @@ package problems
 var volumeGroups = []group{
 	{title: "Local volumes and bind mounts", kinds: []Definition{
 		{
+			Kind: TaskStays, Severity: Warning, Subject: OfService,
+			Sentence: "service {} still runs on %s, which %s, because %s cannot move with it",
+			Meaning:  "A task stays on the node that has its local volume or directory. If you switch that node off, the service waits for it.",
+		},
+		{
 			Kind: VolumeLeftBehind, Severity: Warning, Subject: OfService,
 			Sentence: "service {}: volume %s was left behind on %s; %s now runs on %s with another volume of that name",
-			Meaning:  "A task has moved to another node, and the data of its local volume has stayed on the old node.",
+			Meaning:  "A replica has moved to another node, and the data of its local volume has stayed on the old node.",
 		},
 		{
 			Kind: DirectoryLeftBehind, Severity: Warning, Subject: OfService,

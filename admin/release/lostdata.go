@@ -17,7 +17,9 @@ import (
 
 	"skep/admin/api"
 	"skep/store/datapath"
+	"skep/store/labelspec"
 	"skep/store/object"
+	"skep/store/volumes"
 )
 
 // Place is where a mount has its data: a volume and a path inside it or, if Volume is empty, a path on the node.
@@ -67,6 +69,8 @@ type Succession struct {
 	// Running has the stack's services by their names.
 	Running map[string]swarm.ServiceSpec
 	Wanted  []swarm.ServiceSpec
+	// Volumes has the labels of the swarm volumes by their names.
+	Volumes map[string]map[string]string
 }
 
 // FormerMounts returns the mounts that a wanted service has before the deploy. A new service may be a renamed
@@ -74,7 +78,7 @@ type Succession struct {
 // in the file, but only at targets that the new service mounts, too.
 func (s Succession) FormerMounts(spec *swarm.ServiceSpec) (mounts []mount.Mount) {
 	if live, runs := s.Running[spec.Name]; runs {
-		return mountsOf(&live)
+		return append(s.hiddenAnonymous(&live, spec), mountsOf(&live)...)
 	}
 	for _, name := range slices.Sorted(maps.Keys(s.Running)) {
 		live := s.Running[name]
@@ -86,6 +90,19 @@ func (s Succession) FormerMounts(spec *swarm.ServiceSpec) (mounts []mount.Mount)
 			if slices.ContainsFunc(mountsOf(spec), func(m mount.Mount) bool { return m.Target == old.Target }) {
 				mounts = append(mounts, old)
 			}
+		}
+	}
+	return mounts
+}
+
+// hiddenAnonymous returns the mounts of the swarm volumes that keep the anonymous volumes of a running service, and in
+// whose place spec mounts something else.
+func (s Succession) hiddenAnonymous(live, spec *swarm.ServiceSpec) (mounts []mount.Mount) {
+	for _, m := range mountsOf(spec) {
+		name := volumes.AnonymousName(spec.Name, m.Target)
+		isKept := volumes.IsAnonymous(m) || strings.ReplaceAll(m.Source, "{{.Task.Slot}}", "1") == name
+		if s.Volumes[name][labelspec.Anonymous] != "" && !isKept && PlaceAt(live, m.Target) == (Place{}) {
+			mounts = append(mounts, mount.Mount{Type: mount.TypeVolume, Source: name, Target: m.Target})
 		}
 	}
 	return mounts
@@ -140,7 +157,9 @@ func lossesOf(stack string, former []mount.Mount, spec *swarm.ServiceSpec) (loss
 		onlyRead := old.ReadOnly && (l.Before.Volume == "" || l.Now == Place{})
 		hadNoData := l.Before == Place{}
 		losesNothing := hadNoData || l.Before == l.Now
-		if losesNothing || onlyRead {
+		isAnywhere := labelspec.DataAnywhere(spec.Labels)
+		isGivenUp := isAnywhere(cmp.Or(l.Before.Volume, l.Before.Path))
+		if losesNothing || onlyRead || isGivenUp {
 			continue
 		}
 		if i := slices.IndexFunc(mountsOf(spec), func(m mount.Mount) bool { return PlaceOf(m) == l.Before }); i >= 0 {

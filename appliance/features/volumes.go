@@ -34,7 +34,7 @@ func (Volumes) Extend(a *engine.API) engine.Extension {
 	return engine.Extension{
 		Routes:     slices.Concat(a.SwarmVolumes.Routes(), a.Folders.Routes()),
 		PeerRoutes: append(a.Folders.PeerRoutes(), a.SwarmVolumes.PeerRoute()),
-		Steps:      []pipeline.Step{a.SwarmVolumes.Step()},
+		Steps:      []pipeline.Step{a.SwarmVolumes.Step(), a.SwarmVolumes.ImplicitStep(a.DeclaredVolumes)},
 		Problems:   volumecheck.Problems,
 	}
 }

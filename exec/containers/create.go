@@ -119,6 +119,9 @@ func (e *Engine) make(ctx context.Context, r *record.Container, lower []string) 
 	if r.Mounts, err = e.mounts.Resolve(ctx, &r.Config, &r.Host); err != nil {
 		return nil, err
 	}
+	if err = e.mounts.Inherit(ctx, r); err != nil {
+		return nil, err
+	}
 	if r.Devices, err = launch.Devices(r.Host.Devices); err != nil {
 		return nil, err
 	}

@@ -101,6 +101,8 @@ type Extra struct {
 	Volumes []volumes.Grant
 	// Spec is the fingerprint of a task's spec. The crashes of containers with the same one are counted together.
 	Spec string
+	// Inherited has volumes by their paths in the container. Those that are anonymous replace new anonymous ones.
+	Inherited map[string]string
 }
 
 // File is a file that is given to a container.

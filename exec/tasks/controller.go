@@ -99,6 +99,10 @@ func (c *Controller) Prepare(ctx context.Context) error {
 		return err
 	}
 	markFallback(req.Labels, doubt)
+	inherited, err := c.inherited(ctx)
+	if err != nil {
+		return err
+	}
 	ports, overlays := endpoints(c.a)
 	err = c.create(ctx, req, containers.Extra{
 		Files:        fs,
@@ -108,6 +112,7 @@ func (c *Controller) Prepare(ctx context.Context) error {
 		PlainVolumes: c.a.Revision.Restricted,
 		Volumes:      grants(c.a.Task),
 		Spec:         specOf(c.a),
+		Inherited:    inherited,
 	})
 	if errdefs.IsConflict(err) || errdefs.IsAlreadyExists(err) {
 		// The name is taken if an earlier attempt has created the container. Other conflicts, such as a volume's, are failures.

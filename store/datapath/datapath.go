@@ -24,3 +24,7 @@ func Is(source string) bool {
 		"/etc/passwd", "/etc/group", "/etc/ssl/certs",
 	}, func(dir string) bool { return p == dir || strings.HasPrefix(p, dir+"/") })
 }
+
+// InContainer reports whether an anonymous volume at a path can hold a task's data. Many images declare /tmp or /run only
+// for the speed of their temporary files.
+func InContainer(target string) bool { return Is(target) && path.Clean(target) != "/tmp" }

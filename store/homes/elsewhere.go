@@ -9,7 +9,7 @@ import (
 )
 
 // Elsewhere returns those of the volumes whose data a container on a node does not get by mounting their names: volumes
-// of the swarm with another home, and local volumes that services have used only on other nodes.
+// of the swarm with another home, and [Exclusive] local volumes that services have used only on other nodes.
 func Elsewhere(s *store.Snapshot, node string, volumes []string) []string {
 	here, there := map[string]bool{}, map[string]bool{}
 	if n, ok := s.Nodes.Get(node); ok {
@@ -21,14 +21,14 @@ func Elsewhere(s *store.Snapshot, node string, volumes []string) []string {
 		for _, tr := range usesOf(s, svc) {
 			if tr.Task.NodeID == node {
 				here[Name(s, tr)] = true
-			} else if !object.IsJob(svc.Spec.Mode) { // a job's earlier runs are forgotten, and may have been here
+			} else if Exclusive(svc, tr.Volume) {
 				there[Name(s, tr)] = true
 			}
 		}
 	}
 	return slices.DeleteFunc(slices.Clone(volumes), func(name string) bool {
 		if v := swarmvolumes.Named(s, name); v != nil {
-			return v.Home == "" || v.Home == node
+			return v.Home == node
 		}
 		return here[name] || !there[name]
 	})

@@ -21,13 +21,17 @@ func TestElsewhere_LeavesOutWhatANodeHasOrHad(t *testing.T) {
 	for name, tasks := range map[string]map[string]swarm.TaskState{
 		"new":      nil,
 		"cache":    {"n2": swarm.TaskStateRunning},
+		"replicas": {"n2": swarm.TaskStateRunning},
 		"marked":   {"n2": swarm.TaskStateRunning},
 		"moved":    {"n1": swarm.TaskStateComplete, "n2": swarm.TaskStateRunning},
 		"rejected": {"n1": swarm.TaskStateRejected, "n2": swarm.TaskStateRunning},
 	} {
 		names = append(names, name)
 		spec := swarm.ServiceSpec{TaskTemplate: mounting(mount.Mount{Type: "volume", Source: "{{.Service.Name}}"})}
-		spec.Name = name
+		spec.Name, spec.Mode.Replicated = name, &swarm.ReplicatedService{}
+		if name == "replicas" {
+			spec.Mode.Replicated.Replicas = new(uint64(2))
+		}
 		if name == "cache" {
 			spec.Labels = map[string]string{labelspec.Anywhere: "{{.Service.Name}}"}
 		}

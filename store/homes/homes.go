@@ -177,22 +177,3 @@ func Restarting(n *object.Node) bool {
 	_, ok := n.Spec.Labels[labelspec.Maintenance]
 	return ok
 }
-
-// WaitsForNode reports whether a deploy has decided that a task waits for the node with its local volume, even if that
-// is down. Replicas do not: they have a volume each so that they can do without a node.
-func WaitsForNode(s *store.Snapshot, t *object.Task) bool {
-	svc, ok := s.Services.Get(t.ServiceID)
-	if !ok || !single(svc) {
-		return false
-	}
-	return decidedToWait(s, svc, VolumesOf(s, t))
-}
-
-// decidedToWait reports whether a deploy has decided that a service waits for one of some volumes.
-func decidedToWait(s *store.Snapshot, svc *object.Service, volumes []string) bool {
-	decided, ok := s.StackDecisions.Get(svc.Spec.Labels[swarmvolumes.StackLabel])
-	return ok && slices.ContainsFunc(decided.Mounts, func(m object.MountDecision) bool {
-		serviceWaits := m.Waits && m.Service == svc.Spec.Name
-		return serviceWaits && slices.Contains(volumes, m.Data)
-	})
-}

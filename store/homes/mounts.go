@@ -8,9 +8,11 @@ import (
 	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/swarm"
 
+	"skep/store"
 	"skep/store/datapath"
 	"skep/store/labelspec"
 	"skep/store/object"
+	swarmvolumes "skep/store/volumes"
 )
 
 // A task that keeps data on its node must be placed on that node again, or its successor starts without the data. This
@@ -33,6 +35,26 @@ func Volumes(spec *swarm.TaskSpec) (names []string) {
 // MountsData reports whether a spec mounts data of its node. Unlike [Volumes], it also counts read-only bind mounts.
 func MountsData(spec *swarm.TaskSpec) bool {
 	return slices.ContainsFunc(object.MountsOf(spec), func(m mount.Mount) bool { return dataOf(m) != "" })
+}
+
+// DataOf returns the volume or directory with data that the tasks of svc write through a mount, and that no replica has
+// too. It returns "" for any other mount.
+func DataOf(s *store.Snapshot, svc *object.Service, m mount.Mount) string {
+	name := dataOf(m)
+	for _, use := range swarmvolumes.UsesIn(s, svc, 1) {
+		if use.Mount.Source != m.Source || use.Volume == nil {
+			continue
+		}
+		// With a volume for each slot, the first says nothing about the others.
+		if m.ReadOnly || !swarmvolumes.MayHaveData(use.Volume) && !bySlot(m.Source) || object.IsJob(svc.Spec.Mode) {
+			return ""
+		}
+		return m.Source
+	}
+	if m.ReadOnly || !Exclusive(svc, name) {
+		return ""
+	}
+	return name
 }
 
 // dataOf returns the volume name or the path under which a node keeps the data of a mount. It returns "" if the data is
@@ -75,17 +97,15 @@ func local(o *mount.VolumeOptions) bool {
 func followed(svc *object.Service, spec *swarm.TaskSpec) []string {
 	anywhere := labelspec.DataAnywhere(svc.Spec.Labels)
 	return slices.DeleteFunc(Volumes(spec), func(name string) bool {
-		sharedByReplicas := path.IsAbs(name) && !single(svc) && !strings.Contains(name, ".Task.Slot")
+		sharedByReplicas := path.IsAbs(name) && !single(svc) && !bySlot(name)
 		return sharedByReplicas || anywhere(name)
 	})
 }
 
 // single reports whether a service has at most one task at a time, and may have it on any node.
 func single(svc *object.Service) bool {
-	atMostOne := func(n *uint64) bool { return n == nil || *n <= 1 }
 	if job := svc.Spec.Mode.ReplicatedJob; job != nil {
-		return atMostOne(job.MaxConcurrent)
+		return job.MaxConcurrent == nil || *job.MaxConcurrent <= 1
 	}
-	r := svc.Spec.Mode.Replicated
-	return r != nil && atMostOne(r.Replicas)
+	return object.HasOneTask(&svc.Spec)
 }

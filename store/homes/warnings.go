@@ -14,16 +14,8 @@ import (
 	"skep/store/warning"
 )
 
-// A deploy can separate a task from its local data in two ways. The service may be unable to run on the node that has
-// the data, or services that share data may land on different nodes. Both succeed without an error, so this file
-// predicts them. A draft is a service as the deploy would leave it.
-
-// ReplacementWarnings returns a warning for each local volume or directory that a new task of spec would leave behind, or
-// write to beside the old task.
-func ReplacementWarnings(s *store.Snapshot, spec swarm.ServiceSpec) warning.List {
-	draft := draftOf(s, spec)
-	return slices.Concat(overlapping(s, draft), scalingUp(s, draft), leaving(s, draft))
-}
+// Services that share local data may land on different nodes. Such a deploy succeeds without an error, so this file
+// predicts it. A draft is a service as the deploy would leave it.
 
 // SplitWarnings returns a warning for each local volume or directory that deploying specs would split. It considers
 // the placement and where the data is, but not the free resources of the nodes.
@@ -48,27 +40,6 @@ func SplitWarnings(s *store.Snapshot, specs ...swarm.ServiceSpec) (all warning.L
 		}
 	}
 	return all
-}
-
-// MoveWarnings warns of a service with one task that would start on another node without its data, as in Docker.
-func MoveWarnings(s *store.Snapshot, spec swarm.ServiceSpec) warning.List {
-	svc := draftOf(s, spec)
-	written := writtenAlone(svc)
-	local := slices.DeleteFunc(followed(svc, &spec.TaskTemplate), func(name string) bool { return !slices.Contains(written, name) })
-	hasOneTask := spec.Mode.Replicated != nil && single(svc)
-	if !hasOneTask || len(local) == 0 {
-		return nil
-	}
-	if waits := len(swarmvolumes.UsesIn(s, svc, 1)) > 0 || decidedToWait(s, svc, local); waits {
-		return nil
-	}
-	if len(candidates(s, svc)) < 2 {
-		return nil
-	}
-	return warning.List{warning.Once(warning.MovesWithoutData, spec.Name+" "+local[0],
-		"if its node is drained, or down for a few seconds, service %s starts on another node without the data in %s: "+
-			"add a constraint such as node.hostname==NAME, or use a volume with the driver %s. If the data need not follow the task, list the volume or path in the label %s",
-		spec.Name, labelspec.DescribeData(local[0]), object.VolumeDriver, labelspec.Anywhere)}
 }
 
 // becomesSwarmVolume reports whether a deploy means name to be a swarm volume. Its client asks for a plan before
@@ -106,26 +77,8 @@ func draftOf(s *store.Snapshot, spec swarm.ServiceSpec) *object.Service {
 	return &draft
 }
 
-// leaving returns a warning for each volume or directory that svc has on a node on which it cannot run.
-func leaving(s *store.Snapshot, svc *object.Service) (all warning.List) {
-	canMove := svc.Spec.Mode.Replicated != nil && s.Nodes.Len() > 1
-	if !canMove || !MountsData(&svc.Spec.TaskTemplate) {
-		return nil
-	}
-	placement := object.NewPlacement(svc.Spec.TaskTemplate.Placement)
-	told := map[string]bool{}
-	for _, tr := range homesOf(s, svc) {
-		n, ok := s.Nodes.Get(tr.Task.NodeID)
-		canStay := ok && !isGone(n) && placement.Allows(n)
-		if !ok || canStay || told[Name(s, tr)] {
-			continue
-		}
-		told[Name(s, tr)] = true
-		all = append(all, warning.New(warning.DataStaysBehind, svc.Spec.Name+" "+n.ID+" "+Name(s, tr),
-			"service %s cannot run on %s, so %s stays behind there: on another node, the task does not have that data",
-			svc.Spec.Name, swarmvolumes.NodeName(s, n.ID), labelspec.DescribeData(Name(s, tr))))
-	}
-	return all
+func draftWith(spec swarm.ServiceSpec) *object.Service {
+	return &object.Service{Service: swarm.Service{Spec: spec}}
 }
 
 // homesOf returns where the data of a draft is: for each slot and volume, the last task that used it ([Trace]).

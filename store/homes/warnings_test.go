@@ -38,18 +38,13 @@ func TestWarnings_RespectThePlatformsOfTheImage(t *testing.T) {
 	s.Write(t, func(tx *store.Tx) { tx.Create(task) })
 	snap := s.Snapshot()
 
-	if got := homes.MoveWarnings(snap, db.Spec); len(got) > 0 {
-		t.Errorf("no other node can run the image, but got %q", got)
-	}
 	if homes.Evicts(snap, db.Spec) || !homes.Evicts(snap, builtFor("db", "arm64")) {
 		t.Error("only an image for another platform should evict the task")
 	}
-	for want, got := range map[string][]string{
-		"so volume data stays behind": homes.ReplacementWarnings(snap, builtFor("db", "arm64")).Texts(),
-		"volume data is split":        homes.SplitWarnings(snap, builtFor("backup", "arm64")).Texts(),
-	} {
-		if !strings.Contains(strings.Join(got, "\n"), want) {
-			t.Errorf("got %q, want %q", got, want)
-		}
+	if _, found := homes.Excluded(snap, db, builtFor("db", "arm64")); !found {
+		t.Error("an image for another platform should exclude the node with the data")
+	}
+	if got := homes.SplitWarnings(snap, builtFor("backup", "arm64")).Texts(); !strings.Contains(strings.Join(got, ""), "volume data is split") {
+		t.Errorf("got %q", got)
 	}
 }

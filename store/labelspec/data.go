@@ -29,3 +29,15 @@ func DescribeData(name string) string {
 	}
 	return "volume " + name
 }
+
+// AnonymousOf parses the label [Anonymous] of a volume. Without it, both results are empty.
+func AnonymousOf(labels map[string]string) (service, target string) {
+	service, target, _ = strings.Cut(labels[Anonymous], ":")
+	return service, target
+}
+
+// AddAnywhere returns the label [Anywhere] as KEY=VALUE, with one more volume or path than it has in labels.
+func AddAnywhere(labels map[string]string, name string) string {
+	items, _ := List(labels[Anywhere]) // the API refuses a wrong list
+	return Anywhere + "=" + strings.Join(append(items, name), ",")
+}

@@ -43,9 +43,9 @@ const (
 	// Health sets whether an unhealthy container is stopped or only reported.
 	// See: docs/services.md#health-that-is-only-reported
 	Health = "skep.health"
-	// Anywhere lists local volumes and bind-mounted directories that should not tie the tasks to a node, because all
-	// nodes have the same files there, or because each node should have its own copy.
-	// See: docs/local-volumes.md#data-that-every-node-has
+	// Anywhere lists the volumes and paths that Skep should not protect: tasks may start without them, and several may
+	// write to them.
+	// See: docs/local-volumes.md#data-that-needs-no-protection
 	Anywhere = "skep.data.anywhere"
 	// Rebalance is `true` to move tasks automatically so that they are spread evenly, or `false` to never rebalance them.
 	// See: docs/placement.md#rebalance
@@ -215,6 +215,10 @@ const (
 	// Set by: Skep
 	// See: docs/placement.md#generic-resources-and-devices
 	GenericResources = "skep.generic-resources"
+	// HandsOn tells a node to give a task the anonymous volumes of the previous one, except at the paths that it lists.
+	// On: the copy of a service that a node gets
+	// Set by: Skep
+	HandsOn = "skep.hands-on-volumes"
 	// BuildStep marks a container that runs a step of a build.
 	// Set by: Skep
 	BuildStep = "skep.build"
@@ -322,9 +326,13 @@ const (
 // On: a volume
 const (
 	// Local is `true` to create a local volume instead of a swarm volume.
-	// On: a volume of a stack
-	// See: docs/compose.md
+	// On: a volume of a stack or of a mount
+	// See: docs/local-volumes.md
 	Local = "skep.local"
+	// Anonymous marks a volume that keeps an anonymous volume of a service, as `SERVICE:PATH`.
+	// Set by: Skep
+	// See: docs/swarm-volumes.md#anonymous-volumes
+	Anonymous = "skep.anonymous"
 	// Folder marks a volume that replaces a bind-mounted directory of a project.
 	// Set by: `skep stack deploy`
 	// See: docs/folders.md#directories-that-services-write

@@ -31,7 +31,7 @@ type MountDecision struct {
 	Asked, Empty bool `json:",omitzero"`
 	// Ignored are the paths among the files that git ignores, and that a fresh clone would lack.
 	Ignored []string `json:",omitempty"`
-	// Waits is set for a local volume whose only task waits for a node that is down.
+	// Waits is not used. Stored decisions may have it.
 	Waits bool `json:",omitzero"`
 }
 

@@ -26,3 +26,9 @@ func ScaledToZero(spec *swarm.ServiceSpec) bool {
 	m := spec.Mode.Replicated
 	return m != nil && m.Replicas != nil && *m.Replicas == 0
 }
+
+// HasOneTask reports whether a service is replicated, and has at most one replica.
+func HasOneTask(spec *swarm.ServiceSpec) bool {
+	r := spec.Mode.Replicated
+	return r != nil && (r.Replicas == nil || *r.Replicas <= 1)
+}

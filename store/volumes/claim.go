@@ -36,6 +36,9 @@ func ClaimsOf(s *store.Snapshot, services []*object.Service) Claims {
 		for _, c := range claimsIn(svc, Slots(s, svc)) {
 			all[c.Name] = append(all[c.Name], c)
 		}
+		for _, m := range AnonymousMounts(s, svc.Spec.Name, &svc.Spec.TaskTemplate) {
+			all[m.Source] = append(all[m.Source], Claim{Service: svc, Slot: 1, Name: m.Source, Mount: &m})
+		}
 	}
 	return all
 }
@@ -106,24 +109,25 @@ func checkSource(svc *object.Service, m *mount.Mount) error {
 	return nil
 }
 
+// LocalRemedy says how services that cannot share a swarm volume get a local one on each node.
+const LocalRemedy = "for a volume on each node, give the volume the label " + labelspec.Local + "=true, and use another name or first remove the swarm volume"
+
 // CheckWriters refuses the claims of one volume if they cannot be met, or let two tasks write at a time.
 func CheckWriters(v *object.Volume, claims []Claim) error {
-	const remedy = "mount it read-only, or set the volume option 'shared: true' if the programs can safely share their files"
 	var first *Claim
 	for i, c := range claims {
 		spec := &c.Service.Spec
 		n := concurrent(c)
+		remedy := "mount it read-only, or give the service the label " + labelspec.AddAnywhere(spec.Labels, v.Name) + " if the programs can safely share their files"
 		switch {
 		case object.IsGlobal(spec.Mode):
-			return invalid("volume %s is on one node, so the global service %s cannot mount it", v.Name, spec.Name)
+			return invalid("volume %s is on one node, so the global service %s cannot mount it: %s", v.Name, spec.Name, LocalRemedy)
 		case c.Mount.ReadOnly || n == 0:
 			// No task writes through this claim.
 		case OptionsOf(v).Shared:
 			// Any number may write.
 		case n > 1:
 			return invalid("%d tasks of service %s would write to volume %s at a time: put {{.Task.Slot}} in the volume name to give each task its own, %s", n, spec.Name, v.Name, remedy)
-		case overlapsInSlot(v, c):
-			return invalid("with the update order start-first, two tasks of service %s would write to volume %s at a time: use stop-first, %s", spec.Name, v.Name, remedy)
 		case first == nil:
 			first = &claims[i]
 		case first.Service != c.Service:

@@ -4,8 +4,9 @@ package volumes
 // option shared. Under Compose, however, all services that mount a volume in one file may write to it.
 //
 // A deploy allows the same without opening the volume to other services. It lists each service's fellow writers, its
-// partners, in a label, and this file infers the option shared from those labels. Only if a user sets shared explicitly
-// may any task write, including two tasks of one slot. A [Claim] is one service's mount of a volume.
+// partners, in a label, and this file infers the option shared from those labels. Without such a label, the
+// services of the volume's stack are partners. Only if a user sets shared explicitly, or lists the volume in
+// [labelspec.Anywhere], may any task write, including two tasks of one slot. A [Claim] is one service's mount of a volume.
 
 import (
 	"maps"
@@ -34,34 +35,72 @@ func Inferred(v *object.Volume, svc *object.Service, m *mount.Mount) bool {
 	if partners, listed := PartnersOf(svc, v.Name); listed {
 		return !slices.Contains(partners, labelspec.Anybody)
 	}
-	// Earlier versions list no partners. They make each named volume of a stack shared, and put the
-	// option into the mount of a folder.
+	// Docker's client lists no partners. Nor do earlier versions, which put the option into the mount of a folder.
 	stack := v.Labels[StackLabel]
 	ofFolder := v.Labels[labelspec.Folder] != "" || v.Labels[labelspec.File] != ""
 	sameStack := stack != "" && stack == svc.Spec.Labels[StackLabel]
 	return sameStack && (ofFolder || optionsIn(m)["shared"] == "")
 }
 
-// StopsFirst returns the name of a volume that forces svc to be updated in the order stop-first, or "". Inferred sharing
-// allows other services to write, but not the old and the new task of one slot.
+// StopsFirst returns the name of a volume that forces svc to be updated in the order stop-first, or "".
 func StopsFirst(s *store.Snapshot, svc *object.Service) string {
 	for _, use := range UsesIn(s, svc, 1) {
-		writesVolume := use.Volume != nil && !use.Mount.ReadOnly
-		if writesVolume && Inferred(use.Volume, svc, use.Mount) {
+		if hasOneWriterInSlot(svc, use) {
 			return use.Name
 		}
 	}
 	return ""
 }
 
-// overlapsInSlot reports whether an update would run the old and the new task of a slot on v at the same time.
-func overlapsInSlot(v *object.Volume, c Claim) bool {
-	_, listed := PartnersOf(c.Service, c.Name)
-	// If sharing is inferred, the orchestrator stops the old task first despite start-first (see StopsFirst).
-	// A mount that names the driver and lists no partners still counts as overlapping, so the user sees the conflict.
-	overruled := Inferred(v, c.Service, c.Mount) && (listed || !OfDriver(c.Mount))
-	return StartsFirst(c.Service) && !overruled
+// hasOneWriterInSlot reports whether svc writes to a volume, and no user has said that any task may. Inferred sharing
+// allows other services to write, but not the old and the new task of one slot.
+func hasOneWriterInSlot(svc *object.Service, use Use) bool {
+	if use.Volume == nil || use.Mount.ReadOnly || isAnywhere(svc, use.Name, use.Mount) {
+		return false
+	}
+	return !OptionsOf(use.Volume).Shared || Inferred(use.Volume, svc, use.Mount)
 }
+
+func isAnywhere(svc *object.Service, name string, m *mount.Mount) bool {
+	lists := labelspec.DataAnywhere(svc.Spec.Labels)
+	return lists(name) || lists(m.Source) || m.Target != "" && name == AnonymousName(svc.Spec.Name, m.Target) && lists(m.Target)
+}
+
+// SecondWriter returns a swarm volume to which the only task of old writes, and which next still mounts, or "". For an
+// anonymous volume it returns the path, unless it has no data.
+func SecondWriter(s *store.Snapshot, old, next *object.Service) string {
+	before := UsesIn(s, old, 1)
+	for _, use := range UsesIn(s, next, 1) {
+		wroteBefore := slices.ContainsFunc(before, func(u Use) bool { return u.Name == use.Name && !u.Mount.ReadOnly })
+		partners, _ := PartnersOf(old, use.Name)
+		hadReplicas := slices.Contains(partners, old.Spec.Name)
+		if !wroteBefore || hadReplicas || BySlot(use.Mount) || !hasOneWriterInSlot(next, use) {
+			continue
+		}
+		_, target := labelspec.AnonymousOf(use.Volume.Labels)
+		switch {
+		case target == "":
+			return use.Name
+		case MayHaveData(use.Volume):
+			return target
+		}
+	}
+	return ""
+}
+
+// WrittenByBoth returns a swarm volume to which two services write, although no user has said that any task may, or "".
+func WrittenByBoth(s *store.Snapshot, a, b *object.Service) string {
+	for _, use := range UsesIn(s, a, 1) {
+		isSame := func(other Use) bool { return other.Name == use.Name && hasOneWriterInSlot(b, other) }
+		if hasOneWriterInSlot(a, use) && slices.ContainsFunc(UsesIn(s, b, 1), isSame) {
+			return use.Name
+		}
+	}
+	return ""
+}
+
+// MayHaveData reports whether a task has had a volume, and may have left files in it.
+func MayHaveData(v *object.Volume) bool { return v.Home != "" && v.Vacant == 0 }
 
 func writes(c Claim) bool { return !c.Mount.ReadOnly && concurrent(c) > 0 }
 
@@ -75,29 +114,40 @@ func (d *declaration) share(e *Edit, c Claim) error {
 	isNewWriter := !slices.ContainsFunc(d.before[c.Name], writes)
 	others := slices.DeleteFunc(slices.Clone(d.others[c.Name]), func(o Claim) bool { return !writes(o) })
 	sharedByMount := !listed && optionsIn(c.Mount)["shared"] != ""
-	saysShared := slices.Contains(partners, labelspec.Anybody) || sharedByMount
+	anywhere := isAnywhere(c.Service, c.Name, c.Mount)
+	saysShared := slices.Contains(partners, labelspec.Anybody) || sharedByMount || anywhere
 	for _, o := range others {
 		theirs, theyList := PartnersOf(o.Service, c.Name)
 		// The services of a file are updated one after the other, so it is enough that either lists the other.
-		weAllow := saysShared || slices.Contains(partners, o.Service.Spec.Name)
-		theyAllow := slices.Contains(theirs, c.Service.Spec.Name) || slices.Contains(theirs, labelspec.Anybody)
-		usesPartners := listed || theyList
+		weAllow := saysShared || slices.Contains(partners, o.Service.Spec.Name) || !listed && !theyList && inStackOf(e.New, c, o)
+		theyAllow := slices.Contains(theirs, c.Service.Spec.Name) || slices.Contains(theirs, labelspec.Anybody) || isAnywhere(o.Service, o.Name, o.Mount)
+		usesPartners := listed || theyList || OptionsOf(e.New).Shared && Inferred(e.New, o.Service, o.Mount)
 		eitherAllows := weAllow || theyAllow
 		isExcluded := usesPartners && !eitherAllows
 		if isNewWriter && isExcluded {
 			return refuse("services %s and %s would both write to volume %s, and no Compose file mounts it in both: if %[2]s replaces %[1]s, remove %[1]s, as 'stack deploy --prune' does, "+
-				"or run 'skep volume update %[3]s -o shared=true' if the programs can safely share their files", o.Service.Spec.Name, c.Service.Spec.Name, c.Name)
+				"or give %[2]s the label %[4]s if the programs can safely share their files",
+				o.Service.Spec.Name, c.Service.Spec.Name, c.Name, labelspec.AddAnywhere(c.Service.Spec.Labels, c.Name))
 		}
 	}
-	if !listed {
+	options := maps.Collect(maps.All(e.New.Options))
+	// A client that lists no partners sends the services of its file one by one, so the stack stands for the file.
+	hasFellow := slices.ContainsFunc(d.others[c.Name], func(o Claim) bool { return inStackOf(e.New, c, o) && (writes(o) || concurrent(c) > 1) })
+	switch {
+	case anywhere, listed && len(partners)+len(others) > 0, !listed && hasFellow && options["shared"] == "":
+		options["shared"] = "true"
+	case listed:
+		delete(options, "shared")
+	default:
 		return nil
 	}
-	options := maps.Collect(maps.All(e.New.Options))
-	delete(options, "shared")
-	if len(partners)+len(others) > 0 {
-		options["shared"] = "true"
-	}
 	return e.SetOptions(options)
+}
+
+// inStackOf reports whether two claims come from the stack that has created v.
+func inStackOf(v *object.Volume, a, b Claim) bool {
+	stack := v.Labels[StackLabel]
+	return stack != "" && stack == a.Service.Spec.Labels[StackLabel] && stack == b.Service.Spec.Labels[StackLabel]
 }
 
 // NoteShared is called after a user has set or removed the option shared by hand. If the volume is now shared and

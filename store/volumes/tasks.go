@@ -34,8 +34,16 @@ func MustStop(s *store.Snapshot, t *object.Task) bool {
 		// The task was given no epoch. It mounts the directory that was adopted, which had epoch 1.
 		superseded := v.Epoch > 1
 		elsewhere := v.Home != "" && v.Home != t.NodeID
-		return Halted(v) || superseded || elsewhere
+		hasOtherVolume := v.Home != "" && v.Labels[labelspec.Anonymous] != "" && !isNamedIn(s, t, v)
+		return Halted(v) || superseded || elsewhere || hasOtherVolume
 	})
+}
+
+// isNamedIn reports whether the spec of a task mounts v by its name, and not as an anonymous volume.
+func isNamedIn(s *store.Snapshot, t *object.Task, v *object.Volume) bool {
+	rev := s.Revision(t.ServiceID, t.SpecVersion)
+	added := AnonymousMounts(s, rev.Service.Name, &rev.Spec)
+	return !slices.ContainsFunc(added, func(m mount.Mount) bool { return m.Source == v.Name })
 }
 
 // AtHome reports whether a task is on the home of a volume that it mounts.

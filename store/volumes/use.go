@@ -60,8 +60,12 @@ func uses(s *store.Snapshot, rev *object.Revision, t *object.Task) (out []Use) {
 	if rev.Spec.ContainerSpec == nil {
 		return nil
 	}
-	for i := range rev.Spec.ContainerSpec.Mounts {
-		m := &rev.Spec.ContainerSpec.Mounts[i]
+	mounts := rev.Spec.ContainerSpec.Mounts
+	if !t.IsPreDeploy() { // it runs next to the service's task
+		mounts = AllMounts(s, rev.Service.Name, &rev.Spec)
+	}
+	for i := range mounts {
+		m := &mounts[i]
 		surelyLocal := s.Volumes.Len() == 0 && !OfDriver(m) // which saves the expansion of its name
 		if m.Type != mount.TypeVolume || surelyLocal {
 			continue

@@ -130,6 +130,13 @@ func (u *Usage) Group(v *object.Volume) []*object.Volume {
 	return group
 }
 
+// Excludes reports whether the constraints of a service that mounts v rule out a node.
+func (u *Usage) Excludes(v *object.Volume, n *object.Node) bool {
+	return slices.ContainsFunc(u.Users(v), func(user User) bool {
+		return u.placements[user.Service.ID].Check(n) == object.UnmetConstraint
+	})
+}
+
 // Unfit returns why a node cannot run the tasks of a volume, whatever its state is now. It is
 // empty if the node can.
 func (u *Usage) Unfit(v *object.Volume, n *object.Node) string {

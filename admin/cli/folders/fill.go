@@ -66,15 +66,12 @@ func (p *Plan) Awaited() []string { return slices.Sorted(maps.Keys(p.unfilled(tr
 
 // Pending reports whether some tasks cannot start until [Plan.Finish] has run. The release must then send all
 // services without waiting for any of them to run.
-func (p *Plan) Pending() bool { return len(p.unfilled(true))+len(p.moves) > 0 }
+func (p *Plan) Pending() bool { return len(p.unfilled(true)) > 0 }
 
 // Finish does what has to wait until the swarm has all services. For most deploys that is nothing.
 func (p *Plan) Finish(ctx context.Context, out command.Streams) error {
 	if err := (filler{client: p.client, swarm: p.swarm, out: out}).fillAll(ctx, p.unfilled(true)); err != nil {
 		return fmt.Errorf("the stack is deployed, but its tasks wait until you deploy it again: %w", err)
-	}
-	for _, m := range p.moves {
-		m.begin(ctx, p.client, out)
 	}
 	return nil
 }

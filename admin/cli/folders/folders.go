@@ -50,7 +50,6 @@ type Plan struct {
 	mounts  mounts.Plan
 	volumes []*volume
 	parts   parts
-	moves   []move
 	// behind has the sources of the bind mounts whose nodes lack edits.
 	behind []string
 	// bindRemedies are for [Plan.Explain].
@@ -75,8 +74,7 @@ func Prepare(ctx context.Context, c client.APIClient, project Project) (*Plan, e
 	p.client = c
 	p.isRolledBack = func() bool { return endsWithRollback(ctx, c, in.Swarm.Stack) }
 	p.restartOutdated(ctx, in, nodeDescribers(ctx, c, in.Swarm))
-	p.moves, err = planMoves(ctx, c, in)
-	return p, err
+	return p, nil
 }
 
 // plan decides, packs the files, rewrites the project, and checks that no data is left behind.

@@ -34,7 +34,7 @@ refers to this volume in all services, whichever driver their mounts specify.`,
 			if err != nil {
 				return err
 			}
-			return c.awaitHome(cmd.Context(), v.Name, v.HomeID, 0)
+			return c.awaitHome(cmd.Context(), v.Name, "", 0) // it leaves a drained node at once
 		},
 	}
 	cmd.Flags().StringVar(&node, "node", "", "The node that has the local volume")

@@ -32,7 +32,7 @@ func (c commands) await(ctx context.Context, name string, done func(api.Volume) 
 }
 
 // awaitHome waits until a volume's move has ended, a node has confirmed that it is the home in an
-// epoch after the given one, and the tasks that were stopped for the move run again.
+// epoch after the given one, and the tasks that were stopped for the move run again. An empty node means any.
 func (c commands) awaitHome(ctx context.Context, name, node string, after uint64) error {
 	var m meter
 	defer m.end()
@@ -42,7 +42,8 @@ func (c commands) awaitHome(ctx context.Context, name, node string, after uint64
 			return false, nil
 		}
 		m.end()
-		switch arrived := v.HomeID == node && v.Epoch > after; {
+		isThere := v.HomeID == node || node == ""
+		switch arrived := isThere && v.Epoch > after; {
 		case !arrived && v.MoveError != "":
 			return false, fmt.Errorf("volume %s: %s", name, apiclient.Printable(v.MoveError))
 		case !arrived:

@@ -145,7 +145,10 @@ func (a *ContainerAPI) containerCreate(w http.ResponseWriter, r *http.Request) e
 	if err = imageapi.CheckPlatform(r.Context(), a.Images, req.Image, httpapi.Param(r, "platform")); err != nil {
 		return err
 	}
-	ofVolumes := a.twinWarnings(r.Context(), req.HostConfig) // before Create makes them
+	ofVolumes, err := a.checkTwins(r.Context(), req) // before Create makes them
+	if err != nil {
+		return err
+	}
 	created, err := a.Containers.Create(r.Context(), httpapi.Param(r, "name"), req)
 	if err != nil {
 		return a.unlessImageMissing(r.Context(), req.Image, err)

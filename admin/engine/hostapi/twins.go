@@ -4,21 +4,26 @@ import (
 	"context"
 	"fmt"
 	"path"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/mount"
+
+	"skep/store/errkind"
+	"skep/store/labelspec"
 )
 
-// elsewhereTimeout is how long the creation of a container waits for the managers, for the sake of a warning.
-const elsewhereTimeout = time.Second
+// elsewhereTimeout is how long the creation of a container waits for the managers.
+const elsewhereTimeout = 2 * time.Second
 
-// twinWarnings warns of each local volume of a container that has the name of a volume on another node, but not its data.
-func (a *ContainerAPI) twinWarnings(ctx context.Context, h *container.HostConfig) (warnings []string) {
+// checkTwins refuses a container that would get a new, empty volume in place of a service's volume on another node. If
+// such a twin exists already, it returns a warning.
+func (a *ContainerAPI) checkTwins(ctx context.Context, req container.CreateRequest) (warnings []string, _ error) {
 	var local, missing []string
-	for _, name := range plainVolumes(h) {
+	for _, name := range slices.DeleteFunc(plainVolumes(req.HostConfig), labelspec.DataAnywhere(req.Labels)) {
 		switch v, err := a.Volumes.Inspect(ctx, name); {
 		case errdefs.IsNotFound(err):
 			missing = append(missing, name)
@@ -28,20 +33,24 @@ func (a *ContainerAPI) twinWarnings(ctx context.Context, h *container.HostConfig
 	}
 	local = append(local, missing...)
 	if len(local) == 0 || a.VolumesElsewhere == nil {
-		return nil
+		return nil, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, elsewhereTimeout)
 	defer cancel()
 	elsewhere, err := a.VolumesElsewhere(ctx, local)
 	if err != nil && len(missing) > 0 { // containers must start without managers, too
 		return []string{fmt.Sprintf("the container gets a new, empty volume for %s. No manager responded, so it is unknown whether a service has that volume's data on another node",
-			strings.Join(missing, ", "))}
+			strings.Join(missing, ", "))}, nil
 	}
 	for _, name := range elsewhere {
+		if slices.Contains(missing, name) {
+			return nil, errkind.Errorf(errdefs.ErrConflict, "the data of volume %s is on another node, and the container would get an empty volume of that name: "+
+				"run it on the node of the service's task, or give it the label %s", name, labelspec.AddAnywhere(req.Labels, name))
+		}
 		warnings = append(warnings, fmt.Sprintf("the data of volume %s is on another node, so the container gets a separate local volume with the same name, "+
 			"which stays here until you remove it: to reach the data, run the container on the node of the service's task", name))
 	}
-	return warnings
+	return warnings, nil
 }
 
 // plainVolumes returns the names of the volumes that a container mounts with the driver local, and without options.

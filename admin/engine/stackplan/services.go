@@ -25,6 +25,7 @@ import (
 	"skep/store/httproute"
 	"skep/store/labelspec"
 	"skep/store/object"
+	"skep/store/volumes"
 )
 
 // addServices plans the services, and checks each step as its request would be.
@@ -45,6 +46,9 @@ func (p *planner) addServices(ctx context.Context, want release.Wanted) (planned
 			return planned, fmt.Errorf("service %s: %w", shown.Name, err)
 		}
 	}
+	if err := p.checkRenamed(want); err != nil {
+		return planned, err
+	}
 	p.Warnings = append(p.Warnings, volumeapi.DraftOf(p.state, p.draft).FailoverWarnings()...)
 	if err := (httproute.Draft{State: p.state, Services: p.draft.Services, Secrets: p.draft.Secrets}).CheckSecrets(time.Now()); err != nil {
 		return planned, httpapi.Invalid("%v", err)
@@ -52,9 +56,32 @@ func (p *planner) addServices(ctx context.Context, want release.Wanted) (planned
 	return planned, nil
 }
 
+// checkRenamed refuses a new service that would write to a swarm volume together with one that the file no longer has, and
+// that keeps running. The services of a stack may share a volume, but these two are probably one database under two names.
+func (p *planner) checkRenamed(want release.Wanted) error {
+	for old := range p.state.Services.All() {
+		_, isPlanned := p.draft.Services[old.Spec.Name]
+		isInFile := slices.ContainsFunc(want.Services, func(s swarm.ServiceSpec) bool { return s.Name == old.Spec.Name })
+		isLeftOver := old.Spec.Labels[api.StackLabel] == p.name && !isPlanned && !isInFile && !slices.Contains(want.Inactive, old.Spec.Name)
+		if !isLeftOver || old.PendingDelete || object.ScaledToZero(&old.Spec) || object.IsJob(old.Spec.Mode) {
+			continue
+		}
+		for _, spec := range want.Services {
+			if name := volumes.WrittenByBoth(p.state, old, pipeline.Drafted(nil, spec)); name != "" && p.existing(spec.Name) == nil {
+				return httpapi.Invalid("services %s and %s would both write to volume %s, and the file no longer has %[1]s: add --prune to remove it, "+
+					"or give %[2]s the label %[4]s if the programs can safely share their files", old.Spec.Name, spec.Name, name, labelspec.AddAnywhere(spec.Labels, name))
+			}
+		}
+	}
+	return nil
+}
+
 // checkData refuses specs with which a service would start without its data.
 func checkData(s *store.Snapshot, stack string, specs []swarm.ServiceSpec) error {
-	change := release.Succession{Stack: stack, Running: stackstate.StackSpecs(s, stack), Wanted: specs}
+	change := release.Succession{Stack: stack, Running: stackstate.StackSpecs(s, stack), Wanted: specs, Volumes: map[string]map[string]string{}}
+	for v := range s.Volumes.All() {
+		change.Volumes[v.Name] = v.Labels
+	}
 	var losses []string
 	for _, l := range change.Losses() {
 		losses = append(losses, l.String())

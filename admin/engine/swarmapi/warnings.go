@@ -10,13 +10,13 @@ import (
 	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/swarm"
 
-	"skep/admin/api"
 	"skep/admin/engine/hostapi"
 	"skep/admin/engine/pipeline"
-	"skep/admin/engine/swarmstate"
 	"skep/store"
 	"skep/store/homes"
+	"skep/store/labelspec"
 	"skep/store/object"
+	"skep/store/volumes"
 	"skep/store/warning"
 )
 
@@ -34,28 +34,18 @@ func (a *API) warningsStep() pipeline.Step {
 // together, so its steps leave that out.
 func (a *API) changeWarnings(ctx context.Context, c *pipeline.Change) warning.List {
 	s, old, spec, byRelease := c.State, c.Old, *c.Spec, c.Is(pipeline.Plan)
-	warned := old // the version whose risks the user has seen
-	if stack := spec.Labels[api.StackLabel]; !byRelease && stack != "" && s.LastRelease(stack) == nil {
-		warned = nil // only Docker's client has deployed it
-	}
 	running := a.inspectOnce(ctx, s, old)
-	ofChange := dueWarnings(s, warned, spec, homes.ReplacementWarnings)
-	ofSpec := a.SpecWarnings(spec)
+	var ofChange warning.List
+	ofSpec := append(a.SpecWarnings(spec), orderWarnings(s, pipeline.Drafted(old, spec))...)
 	if byRelease {
 		ofVolumes, ofMounts := a.VolumeWarnings(c).Split()
-		ofChange = slices.Concat(ofVolumes, a.openedWarnings(s, old, spec, privateInFile), ofChange)
+		ofChange = slices.Concat(ofVolumes, a.openedWarnings(s, old, spec, privateInFile))
 		ofSpec = append(ofSpec, ofMounts...)
-		// A release makes a task with a named volume wait for its node, so only directories alone are at risk.
-		isNamedVolume := func(m mount.Mount) bool { return m.Type == mount.TypeVolume && m.Source != "" }
-		if !slices.ContainsFunc(object.MountsOf(&spec.TaskTemplate), isNamedVolume) {
-			ofSpec = append(ofSpec, homes.MoveWarnings(s, spec)...)
-		}
 	} else {
-		ofChange = slices.Concat(ofChange, dueWarnings(s, warned, spec, homes.MoveWarnings), homes.SplitWarnings(s, spec),
-			a.VolumeWarnings(c), a.openedWarnings(s, old, spec, privateByCommand))
+		ofChange = slices.Concat(homes.SplitWarnings(s, spec), a.VolumeWarnings(c), a.openedWarnings(s, old, spec, privateByCommand))
 	}
 	if old == nil {
-		return slices.Concat(ofChange, ofSpec, newAnonymousWarnings(spec))
+		return slices.Concat(ofChange, ofSpec)
 	}
 	ofChange = slices.Concat(ofChange, dormantWarnings(old, spec), scheduleWarnings(old, spec), passwordWarnings(old, spec), anonymousWarnings(s, old, spec, running))
 	if !byRelease { // a release runs only the jobs that are due, in their order, and waits for the outcome
@@ -64,16 +54,18 @@ func (a *API) changeWarnings(ctx context.Context, c *pipeline.Change) warning.Li
 	return append(ofChange, ofSpec...)
 }
 
-// dueWarnings returns all risks of a spec if it replaces tasks, and otherwise only those that it adds. old may be nil.
-func dueWarnings(s *store.Snapshot, old *object.Service, spec swarm.ServiceSpec, risks func(*store.Snapshot, swarm.ServiceSpec) warning.List) warning.List {
-	switch {
-	case object.ScaledToZero(&spec):
+// orderWarnings says that the order start-first does not apply to a service.
+func orderWarnings(s *store.Snapshot, svc *object.Service) warning.List {
+	if !volumes.StartsFirst(svc) || object.IsJob(svc.Spec.Mode) {
 		return nil
-	case swarmstate.ReplacesTasks(s, old, spec), object.ScaledToZero(&old.Spec):
-		return risks(s, spec)
 	}
-	known := risks(s, old.Spec)
-	return slices.DeleteFunc(risks(s, spec), known.Has)
+	data := homes.StopsFirst(s, svc)
+	if data == "" {
+		return nil
+	}
+	return warning.List{warning.Once(warning.StopsFirst, svc.Spec.Name+" "+data,
+		"service %s is updated stop-first, because with start-first two of its tasks would write to %s: "+
+			"if they can share their files, give it the label %s", svc.Spec.Name, labelspec.DescribeData(data), labelspec.AddAnywhere(svc.Spec.Labels, data))}
 }
 
 // SpecWarnings returns the warnings that follow from a spec alone.

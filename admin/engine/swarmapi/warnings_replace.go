@@ -11,11 +11,14 @@ import (
 	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/swarm"
 
+	"skep/admin/engine/pipeline"
 	"skep/admin/engine/swarmstate"
 	"skep/store"
+	"skep/store/datapath"
 	"skep/store/homes"
 	"skep/store/labelspec"
 	"skep/store/object"
+	"skep/store/volumes"
 	"skep/store/warning"
 )
 
@@ -71,44 +74,27 @@ func hasHealthCheck(spec swarm.ServiceSpec, running inspection) bool {
 	return state != nil && state.Health != nil
 }
 
-// anonymousWarnings names the anonymous volumes that an update leaves behind. old may be nil.
+// anonymousWarnings names the anonymous volumes without a record that an update leaves behind. Their node hands them on
+// only to a task that starts there after the old one has stopped.
 func anonymousWarnings(s *store.Snapshot, old *object.Service, spec swarm.ServiceSpec, running inspection) (warnings warning.List) {
 	// Replicas expect to be replaced.
-	runsOne := old != nil && old.Spec.Mode.Replicated != nil && s.CountTasks(old.ID).Running == 1
-	if !runsOne || !endsTasks(s, old, spec) {
+	runsOne := object.HasOneTask(&old.Spec) && s.CountTasks(old.ID).Running == 1
+	next := pipeline.Drafted(old, spec)
+	startsFirst := volumes.StartsFirst(next) && homes.StopsFirst(s, next) == ""
+	isHandedOn := !startsFirst && !homes.Evicts(s, spec) && !object.ScaledToZero(&spec)
+	if !runsOne || isHandedOn || !endsTasks(s, old, spec) {
 		return nil
 	}
 	for _, point := range running().Mounts {
-		isNamed := slices.ContainsFunc(old.Spec.TaskTemplate.ContainerSpec.Mounts, func(m mount.Mount) bool {
-			return !isAnonymous(m) && path.Clean(m.Target) == point.Destination
+		isNamed := slices.ContainsFunc(volumes.AllMounts(s, old.Spec.Name, &old.Spec.TaskTemplate), func(m mount.Mount) bool {
+			return !volumes.IsAnonymous(m) && path.Clean(m.Target) == point.Destination
 		})
-		if isWritten := point.Type == mount.TypeVolume && point.RW; isWritten && !isNamed {
+		holdsData := datapath.InContainer(point.Destination) && !labelspec.DataAnywhere(spec.Labels)(point.Destination)
+		if isWritten := point.Type == mount.TypeVolume && point.RW; isWritten && !isNamed && holdsData {
 			warnings = append(warnings, warning.New(warning.AnonymousVolumeLeft, old.Spec.Name+" "+point.Destination,
 				"the next task of service %s starts without the files at %s, which are in the anonymous volume %s "+
 					"until the old task is removed from the task history ('skep service ps %[1]s' shows its node): to keep files there, mount a named volume", old.Spec.Name, point.Destination, point.Name))
 		}
 	}
 	return warnings
-}
-
-// newAnonymousWarnings names the anonymous volumes of a new service with one task, before they have files to lose.
-func newAnonymousWarnings(spec swarm.ServiceSpec) (warnings warning.List) {
-	r := spec.Mode.Replicated
-	if hasOneTask := r != nil && (r.Replicas == nil || *r.Replicas == 1); !hasOneTask {
-		return nil
-	}
-	for _, m := range object.MountsOf(&spec.TaskTemplate) {
-		if isAnonymous(m) && !m.ReadOnly {
-			warnings = append(warnings, warning.Once(warning.AnonymousVolume, spec.Name+" "+m.Target,
-				"each task of service %s gets a new anonymous volume at %s: to keep files there, mount a named volume", spec.Name, m.Target))
-		}
-	}
-	return warnings
-}
-
-// isAnonymous reports whether a mount gives each task a new volume. With options of a driver, it may be a share instead.
-func isAnonymous(m mount.Mount) bool {
-	o := m.VolumeOptions
-	hasOptions := o != nil && o.DriverConfig != nil && len(o.DriverConfig.Options) > 0
-	return m.Type == mount.TypeVolume && m.Source == "" && !hasOptions
 }

@@ -20,5 +20,5 @@ func Brief(f problems.Facts, s *store.Snapshot, externalFault string) []problems
 
 // Others returns the other problems that need nothing but the state.
 func Others(f problems.Facts, s *store.Snapshot) []problems.Problem {
-	return slices.Concat(oldKeys(s), belowLevel(f, s), floating(s), leftBehind(f, s), splits(f, s), unmoved(s), fillingOverlays(s), clearText(s))
+	return slices.Concat(oldKeys(s), belowLevel(f, s), floating(s), leftBehind(f, s), staying(f, s), splits(f, s), unmoved(s), fillingOverlays(s), clearText(s))
 }

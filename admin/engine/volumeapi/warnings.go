@@ -18,7 +18,7 @@ import (
 )
 
 // Warnings returns the warnings about a service's volumes: that its new spec ends backups, reduces copies or prevents a
-// failover, that some of its data is not copied, or that it cannot be updated start-first.
+// failover, or that some of its data is not copied.
 func Warnings(c *pipeline.Change) warning.List {
 	d := newDraft(c.State)
 	if c.Is(pipeline.Plan) {
@@ -67,13 +67,7 @@ func warnings(d Draft, old *object.Service, spec swarm.ServiceSpec, ignored func
 	for _, e := range edits {
 		d.Volumes[e.New.Name] = e.New
 	}
-	all := slices.Concat(volumes.EndedProtection(s, edits), uncopied(svc, edits))
-	if name := volumes.StopsFirst(s, svc); name != "" && volumes.StartsFirst(svc) {
-		all = append(all, warning.Once(warning.StopsFirst, spec.Name+" "+name,
-			"service %s is updated stop-first, because with start-first two of its tasks would write to volume %s: "+
-				"if they can share their files, run 'skep volume update %[2]s -o shared=true'", spec.Name, name))
-	}
-	return all
+	return slices.Concat(volumes.EndedProtection(s, edits), uncopied(svc, edits))
 }
 
 // uncopied warns if a service has a volume with standby copies, and also keeps data in a local volume or a directory.

@@ -64,7 +64,7 @@ type need struct {
 	// also changes with each status that the node itself reports.
 	//
 	// The variant of a task is its desired state. That of a revision is the swarm's default
-	// log driver, if the revision uses it. Secrets and configs have none, because their data
+	// log driver, if the revision uses it, and its anonymous volumes. Secrets and configs have none, because their data
 	// never changes.
 	variant string
 }
@@ -165,14 +165,15 @@ func (n needs) add(o object.Object, variant string) {
 // addRevision adds a revision, with the swarm's default log driver unless it has its own. A new
 // default applies only to containers that are created afterwards.
 func (n needs) addRevision(snap *store.Snapshot, rev *object.Revision) {
+	rev, variant := withAnonymous(snap, rev)
 	driver := snap.LogDriver(rev)
 	if driver == rev.Spec.LogDriver {
-		n.add(rev, "")
+		n.add(rev, variant)
 		return
 	}
 	withDefault := *rev
 	withDefault.Spec.LogDriver = driver
-	n.add(&withDefault, fmt.Sprintf("%q", *driver))
+	n.add(&withDefault, variant+fmt.Sprintf("%q", *driver))
 }
 
 func (n needs) addSecretsAndConfigs(snap *store.Snapshot, spec *swarm.ContainerSpec) {

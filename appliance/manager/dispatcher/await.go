@@ -103,7 +103,7 @@ func othersServe(snap *store.Snapshot, svc *object.Service, t *object.Task) bool
 	if running := snap.CountTasks(svc.ID).Running; running == 0 || running > many {
 		return running > many
 	}
-	overlaps := replace.UpdateConfig(svc).Order == swarm.UpdateOrderStartFirst
+	overlaps := replace.StartsFirst(snap, svc)
 	for o := range snap.Tasks.By(store.ByService, svc.ID) {
 		runs := o.Status.State == swarm.TaskStateRunning && o.DesiredState == swarm.TaskStateRunning && !o.IsPreDeploy()
 		if runs && (overlaps || store.SlotOf(o) != store.SlotOf(t)) {

@@ -21,8 +21,10 @@ import (
 	"skep/appliance/manager/replace"
 	"skep/appliance/manager/scheduler"
 	"skep/store"
+	"skep/store/homes"
 	"skep/store/object"
 	"skep/store/startorder"
+	"skep/store/volumes"
 )
 
 const (
@@ -154,7 +156,9 @@ func unfit(snap *store.Snapshot, n *object.Node) []*object.Task {
 			excluded[t.ServiceID] = found && !object.IsGlobal(svc.Spec.Mode) &&
 				object.NewPlacement(svc.Spec.TaskTemplate.Placement).Check(n) == object.UnmetConstraint
 		}
-		if !free.Fits(&reserved) || excluded[t.ServiceID] {
+		// A task with data could only wait. Its swarm volumes move first, and then stop it.
+		isExcluded := excluded[t.ServiceID] && !volumes.AtHome(snap, t) && homes.Stays(snap, t) == ""
+		if !free.Fits(&reserved) || isExcluded {
 			out = append(out, t)
 			continue
 		}

@@ -37,7 +37,9 @@ func (l *loss) data() {
 	}
 	for t := range l.State.Tasks.By(store.ByNode, l.node.ID) {
 		for _, name := range l.localData(t) {
-			if l.movesWithoutData(t) {
+			if homes.Stays(l.State, t) != "" && wanted(t) {
+				l.out.Staying = distinct(append(l.out.Staying, name))
+			} else if l.movesWithoutData(t) {
 				l.out.LeftBehind = distinct(append(l.out.LeftBehind, name))
 			}
 			if path.IsAbs(name) {

@@ -193,8 +193,8 @@ func TestIfLost_SaysWhatThePlansDo(t *testing.T) {
 		"no quorum":            {[]setup{app(2), down("m3")}, `^waits\n waits: 1 of 3 .*app continues: keeps 1 task; lacks 1 task: tasks are not replaced`},
 		"already down":         {[]setup{app(1, constraint("node.hostname==m3")), down("m3")}, `app has no running task now.*unaffected \[\]`},
 		"autolock":             {[]setup{autolock}, `skep swarm unlock`},
-		"local volume":         {[]setup{app(1, mounts(mount.TypeVolume, "d"))}, `^waits\napp waits: restarts 1 task on m2; without the data in d\n.*local volume d loses all`},
-		"folder":               {[]setup{app(1, mounts(mount.TypeBind, "/srv/d"))}, `if /srv/d exists there.*folder /srv/d loses all`},
+		"local volume":         {[]setup{app(1, mounts(mount.TypeVolume, "d"))}, `^waits\napp waits: waiting for node m1, which has volume d.*local volume d loses all`},
+		"folder":               {[]setup{app(1, mounts(mount.TypeBind, "/srv/d"))}, `which has directory /srv/d.*folder /srv/d loses all`},
 		"only path":            {[]setup{app(1, config), without("m2", "m3")}, `^waits\napp waits: no other suitable node has /srv/conf`},
 		"second path":          {[]setup{app(1, config), without("m3")}, `^recovers\napp recovers: restarts 1 task on m2\n`},
 		"only image":           {[]setup{app(1), image(Image{Nodes: []string{"m1"}})}, `app waits: no other node has its image.*image \S+ loses all`},
@@ -264,18 +264,19 @@ func TestIfLost_OnlyTasksThatMoveLeaveDataBehind(t *testing.T) {
 		with []setup
 		want string
 	}{
-		"moves":    {[]setup{app(1, data)}, "d"},
-		"global":   {with: []setup{app(0, global, data)}},
-		"anywhere": {with: []setup{app(1, anywhere, data)}},
-		"pinned":   {with: []setup{app(1, constraint("node.hostname==m1"), data)}},
-		"ended":    {with: []setup{app(1, noRestart, data), stop}},
+		"replicas": {[]setup{app(2, data)}, "d; "},
+		"one task": {[]setup{app(1, data)}, "; d"},
+		"global":   {[]setup{app(0, global, data)}, "; "},
+		"anywhere": {[]setup{app(1, anywhere, data)}, "; "},
+		"pinned":   {[]setup{app(2, constraint("node.hostname==m1"), data)}, "; "},
+		"ended":    {[]setup{app(1, noRestart, data), stop}, "; "},
 	} {
 		s := newSwarm(t, "m1", "w1")
 		for _, do := range tt.with {
 			do(s)
 		}
 		l, err := IfLost(t.Context(), Facts{State: s.Snapshot(), Now: s.now, Foresee: leader.Foresee}, s.node("m1"))
-		if got := strings.Join(l.LeftBehind, " "); err != nil || got != tt.want {
+		if got := strings.Join(l.LeftBehind, " ") + "; " + strings.Join(l.Staying, " "); err != nil || got != tt.want {
 			t.Errorf("%s: got %q, %v; want %q", name, got, err, tt.want)
 		}
 	}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
+	"skep/store/homes"
 	"skep/store/object"
 )
 
@@ -35,7 +36,8 @@ func (r *round) dirty(t *object.Task) bool {
 		return false
 	case replaced:
 		n, ok := r.snap.Nodes.Get(t.NodeID)
-		return !ok || !r.placeable(n)
+		// The successor of a task with local data could only wait for this node.
+		return !ok || !r.placeable(n) && homes.Stays(r.snap, t) == ""
 	default:
 		return true
 	}

@@ -112,6 +112,14 @@ func awaitOrder(s *slot, next *attempt) eviction {
 	return stays
 }
 
+// staysWithData reports whether a task has local data that cannot leave its node, or shares that of a task which does.
+func (r *round) staysWithData(t *object.Task) bool {
+	if homes.Stays(r.snap, t) != "" {
+		return true
+	}
+	return object.HasOneTask(&r.svc.Spec) && homes.Tie(r.snap, r.svc, t.Slot, t.NodeID) != ""
+}
+
 // evict decides on a task whose node is drained.
 func (r *round) evict(s *slot, a *attempt) eviction {
 	if volumes.AtHome(r.snap, a.Task) {
@@ -119,6 +127,9 @@ func (r *round) evict(s *slot, a *attempt) eviction {
 			return stops // its replacement waits for this node
 		}
 		return stays // see displace
+	}
+	if !r.restarting(a.NodeID) && r.staysWithData(a.Task) {
+		return stays
 	}
 	if a.Status.State != swarm.TaskStateRunning {
 		return stops // it serves nothing

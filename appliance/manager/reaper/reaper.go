@@ -173,7 +173,9 @@ func withoutTraces(snap *store.Snapshot, tasks []object.Object) []object.Object 
 	kept := map[store.SlotKey]map[string]bool{}
 	return slices.DeleteFunc(tasks, func(o object.Object) bool {
 		t := o.(*object.Task)
-		if _, ok := snap.Nodes.Get(t.NodeID); !ok || len(homes.VolumesOf(snap, t)) == 0 {
+		_, isMember := snap.Nodes.Get(t.NodeID)
+		isAwaited := homes.Stays(snap, t) != "" // even if its node was removed
+		if !isMember && !isAwaited || len(homes.VolumesOf(snap, t)) == 0 {
 			return false
 		}
 		slot := store.SlotOf(t)

@@ -9,9 +9,9 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/store"
+	"skep/store/homes"
 	"skep/store/object"
 	"skep/store/rollout"
-	"skep/store/volumes"
 )
 
 const (
@@ -104,7 +104,7 @@ func UpdateConfig(svc *object.Service) swarm.UpdateConfig {
 
 // StartsFirst reports whether a slot's new task starts while its old one still runs.
 func StartsFirst(s *store.Snapshot, svc *object.Service) bool {
-	return UpdateConfig(svc).Order == swarm.UpdateOrderStartFirst && volumes.StopsFirst(s, svc) == ""
+	return UpdateConfig(svc).Order == swarm.UpdateOrderStartFirst && homes.StopsFirst(s, svc) == ""
 }
 
 func rollingBack(s *swarm.UpdateStatus) bool {

@@ -41,29 +41,75 @@ func (s *Scheduler) placeWithData(t *object.Task, d *demand, now time.Time, c *l
 // placeAtHome assigns a task to the node of its latest trace, or lets it wait for that. It returns
 // false if the task has to move.
 func (s *Scheduler) placeAtHome(t *object.Task, d *demand, home homes.Trace, now time.Time, c *loop.Changes) bool {
-	n := s.mirror.nodes[home.Task.NodeID]
-	if n == nil {
-		return false
-	}
-	if d.check(n) == fit {
+	n, why := s.mirror.atHome(t, d, home, now)
+	switch {
+	case why.waits():
+		r := s.waitFor(t, home.Task.NodeID, why, now, c)
+		r.stale = r.stale || why.timed
+	case n != nil:
 		s.assign(t, n, d, msgAssigned, now, c)
-		return true
 	}
-	why := s.mirror.awaited(t, d, n, now)
+	return why.waits() || n != nil
+}
+
+// atHome returns the node of a trace if the task can run there now, or else why the task waits for it. Both are zero if
+// the task has to move.
+func (m *mirror) atHome(t *object.Task, d *demand, home homes.Trace, now time.Time) (*candidateNode, wait) {
+	n, name := m.nodes[home.Task.NodeID], homes.Name(m.snap, home)
+	// A service of another name is not meant to get the data on a node that its constraints rule out.
+	isUnrelated := n != nil && homes.Inherited(m.snap, home) && !d.placement.Allows(n.node)
+	stays := homes.Awaited(m.snap, home) && !isUnrelated
+	svc, _ := m.snap.Services.Get(t.ServiceID) // a task with traces has one
+	wayOut := "; to start without that data, give the service the label " + labelspec.AddAnywhere(svc.Spec.Labels, home.Volume)
+	switch {
+	case n == nil && stays:
+		return nil, lasting("waiting for " + labelspec.DescribeData(name) + ", whose node is no longer in the swarm" + wayOut)
+	case n == nil:
+		return nil, wait{}
+	case stays && n.node.Spec.Labels[labelspec.MissingPrefix+name] != "":
+		return nil, lasting("the restore of the swarm has not brought it back").forNode(n.node, labelspec.DescribeData(name))
+	case d.check(n) == fit, stays && isEmptied(n.node) && d.checkAvailable(n) == fit:
+		return n, wait{}
+	}
+	why := m.awaited(t, d, n, now)
+	if stays && !why.waits() {
+		why = lasting(whyUnfit(m.snap, d, n) + wayOut)
+	}
 	if !why.waits() {
+		return nil, wait{}
+	}
+	return nil, why.forNode(n.node, labelspec.DescribeData(name))
+}
+
+func whyUnfit(s *store.Snapshot, d *demand, n *candidateNode) string {
+	if f := d.checkAvailable(n); f != fit && n.node.Status.State == swarm.NodeStateReady {
+		return f.explain(1)
+	}
+	return "it " + unavailable(s, n.node.ID)
+}
+
+// placeAsBefore assigns the only task of a service to the node of the previous one, if that is as good as any. The task
+// may find an anonymous volume there, of which the managers know nothing.
+func (s *Scheduler) placeAsBefore(t *object.Task, d *demand, now time.Time, c *loop.Changes) bool {
+	snap := s.mirror.snap
+	svc, ok := snap.Services.Get(t.ServiceID)
+	if !ok || !object.HasOneTask(&svc.Spec) || t.Replaces == "" || t.Rebalanced {
 		return false
 	}
-	r := s.waitFor(t, n, why.forNode(n.node, labelspec.DescribeData(homes.Name(s.mirror.snap, home))), now, c)
-	r.stale = r.stale || why.timed
+	n := s.mirror.nodes[homes.LastNode(snap, t)]
+	if n == nil || d.check(n) != fit || n.avoidance(groupOf(t), d, now) >= flaky || s.mirror.cutOff()[n] {
+		return false
+	}
+	s.assign(t, n, d, msgAssigned, now, c)
 	return true
 }
 
 // waitFor lets a task wait until a node changes.
-func (s *Scheduler) waitFor(t *object.Task, n *candidateNode, why wait, now time.Time, c *loop.Changes) *refusal {
+func (s *Scheduler) waitFor(t *object.Task, node string, why wait, now time.Time, c *loop.Changes) *refusal {
 	s.refuse(t, groupOf(t), why, now, c)
 	r := s.mirror.stuck[groupOf(t)]
-	if !slices.Contains(r.homes, n.node.ID) {
-		r.homes = append(r.homes, n.node.ID)
+	if !slices.Contains(r.homes, node) {
+		r.homes = append(r.homes, node)
 	}
 	return r
 }
@@ -78,8 +124,6 @@ func (m *mirror) awaited(t *object.Task, d *demand, home *candidateNode, now tim
 		return lasting("it is in maintenance")
 	case homes.Late(m.snap, n, now) && n.Spec.Availability != swarm.NodeAvailabilityDrain:
 		return wait{reason: object.ReasonUnplaceable, text: string(object.NodeLate), timed: true}
-	case n.Status.State == swarm.NodeStateDown && n.Spec.Availability != swarm.NodeAvailabilityDrain && homes.WaitsForNode(m.snap, t):
-		return lasting("it is down: drain it to start without that data")
 	case n.Status.State == swarm.NodeStateDown || n.Spec.Availability == swarm.NodeAvailabilityDrain:
 		return wait{}
 	case n.Status.State != swarm.NodeStateReady:

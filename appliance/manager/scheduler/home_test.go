@@ -10,10 +10,8 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/appliance/manager/scheduler"
-	"skep/store"
 	"skep/store/labelspec"
 	"skep/store/object"
-	"skep/store/volumes"
 )
 
 func TestPlan_ATaskStaysWithItsVolume(t *testing.T) {
@@ -28,12 +26,14 @@ func TestPlan_ATaskStaysWithItsVolume(t *testing.T) {
 		}
 	}
 	small := func(n *object.Node) { n.Description.Resources.NanoCPUs = 1 }
+	removed := func(n *object.Node) { n.ID = "n3" }
+	const wayOut = "; to start without that data, give the service the label skep.data.anywhere=data-{{.Task.Slot}}"
 	tests := []struct {
 		name         string
 		home         []change
 		desired, old swarm.TaskState // of the earlier task; shutdown if empty
 		neverRan     bool
-		deployed     bool // a deploy has decided that the task waits
+		replicas     bool // they mount the same name
 		want         string
 	}{
 		{name: "fit", want: "web-1 n2"},
@@ -47,40 +47,36 @@ func TestPlan_ATaskStaysWithItsVolume(t *testing.T) {
 			want: waits + "it has insufficient resources for the old and the new task at once, use --update-order stop-first",
 		},
 		{name: "late after a power cut", home: []change{late(time.Minute)}, want: waits + string(object.NodeLate)},
-		{name: "too late", home: []change{late(time.Hour)}, want: "web-1 n1"},
-		{name: "late and drained", home: []change{late(0), availability("drain")}, want: "web-1 n1"},
-		{name: "down", home: []change{state("down")}, want: "web-1 n1"},
-		{name: "down, and deployed to wait", deployed: true, home: []change{state("down")}, want: waits + "it is down: drain it to start without that data"},
-		{name: "drained, and deployed to wait", deployed: true, home: []change{state("down"), availability("drain")}, want: "web-1 n1"},
-		{name: "drained", home: []change{availability("drain")}, want: "web-1 n1"},
-		{name: "too small", home: []change{small}, want: "web-1 n1"},
-		{name: "excluded", home: []change{label("out", "yes"), availability("pause")}, want: "web-1 n1"},
-		{name: "removed", home: []change{func(n *object.Node) { n.ID = "n3" }}, want: "web-1 n1"},
+		{name: "too late", home: []change{late(time.Hour)}, want: waits + "it is down" + wayOut},
+		{name: "down", home: []change{state("down")}, want: waits + "it is down" + wayOut},
+		{name: "down and drained", home: []change{state("down"), availability("drain")}, want: waits + "it is down" + wayOut},
+		{name: "drained", home: []change{availability("drain")}, want: "web-1 n2"},
+		{name: "too small", home: []change{small}, want: waits + "insufficient resources on 1 node" + wayOut},
+		{name: "excluded", home: []change{label("out", "yes")}, want: waits + "scheduling constraints not satisfied on 1 node" + wayOut},
+		{name: "removed", home: []change{removed}, want: "web-1: waiting for volume data-1, whose node is no longer in the swarm" + wayOut},
+		{name: "not restored", home: []change{label(labelspec.MissingPrefix+"data-1", "web")}, want: waits + "the restore of the swarm has not brought it back"},
+		{name: "replicas, late", replicas: true, home: []change{late(time.Minute)}, want: waits + string(object.NodeLate)},
+		{name: "replicas, too late", replicas: true, home: []change{late(time.Hour)}, want: "web-1 n1"},
+		{name: "replicas, late and drained", replicas: true, home: []change{late(0), availability("drain")}, want: "web-1 n1"},
+		{name: "replicas, down", replicas: true, home: []change{state("down")}, want: "web-1 n1"},
+		{name: "replicas, drained", replicas: true, home: []change{availability("drain")}, want: "web-1 n1"},
+		{name: "replicas, too small", replicas: true, home: []change{small}, want: "web-1 n1"},
+		{name: "replicas, excluded", replicas: true, home: []change{label("out", "yes"), availability("pause")}, want: "web-1 n1"},
+		{name: "replicas, removed", replicas: true, home: []change{removed}, want: "web-1 n1"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			s, svc := swarmOf(t, swarm.ServiceSpec{TaskTemplate: swarm.TaskSpec{
-				ContainerSpec: &swarm.ContainerSpec{Mounts: []mount.Mount{{Type: mount.TypeVolume, Source: "data-{{.Task.Slot}}"}}},
+			source, mode := "data-{{.Task.Slot}}", swarm.ServiceMode{Replicated: &swarm.ReplicatedService{Replicas: new(uint64(2))}}
+			if tt.replicas {
+				source = "data-1"
+			}
+			s, svc := swarmOf(t, swarm.ServiceSpec{Mode: mode, TaskTemplate: swarm.TaskSpec{
+				ContainerSpec: &swarm.ContainerSpec{Mounts: []mount.Mount{{Type: mount.TypeVolume, Source: source}}},
 				Resources:     &swarm.ResourceRequirements{Reservations: &swarm.Resources{NanoCPUs: 3e9}},
 				Placement:     &swarm.Placement{Constraints: []string{"node.labels.out!=yes"}},
 			}}, node("n1"), node("n2", tt.home...))
 			old := on(pending(svc, 1), "n2", cmp.Or(tt.old, swarm.TaskStateShutdown))
 			old.ID, old.DesiredState = "old", cmp.Or(tt.desired, swarm.TaskStateShutdown)
-			s.Write(t, func(tx *store.Tx) {
-				c := &object.Cluster{Format: object.Needs(&object.StackDecisions{ID: "s"})}
-				c.ID = "swarm"
-				tx.Create(c)
-			})
-			s.Write(t, func(tx *store.Tx) {
-				inStack := object.Copy(svc)
-				if tt.deployed {
-					inStack.Spec.Labels = map[string]string{volumes.StackLabel: "s"}
-				}
-				inStack.Spec.Mode.Replicated = &swarm.ReplicatedService{}
-				tx.Update(inStack)
-				decided := object.MountDecision{Service: svc.Spec.Name, Data: "data-{{.Task.Slot}}", Waits: tt.deployed}
-				tx.Create(&object.StackDecisions{ID: "s", Decisions: object.Decisions{Mounts: []object.MountDecision{decided}}})
-			})
 			if !tt.neverRan {
 				old.RunningSince = 1
 			}

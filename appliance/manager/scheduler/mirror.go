@@ -9,6 +9,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/store"
+	"skep/store/labelspec"
 	"skep/store/object"
 )
 
@@ -102,6 +103,10 @@ func (m *mirror) follow(ch store.Changes, now time.Time) {
 		switch k.Kind {
 		case object.KindNode:
 			m.setNode(k.ID)
+		case object.KindService: // its label may now allow it to start without its data
+			if old, ok := before.Services.Get(k.ID); ok && len(m.stuck) > 0 && changesAnywhere(old, s) {
+				maps.DeleteFunc(m.stuck, func(g group, _ *refusal) bool { return g.service == k.ID })
+			}
 		case object.KindStackDecisions:
 			m.refreshPaths()
 		case object.KindRevision:
@@ -111,6 +116,11 @@ func (m *mirror) follow(ch store.Changes, now time.Time) {
 		default:
 		}
 	}
+}
+
+func changesAnywhere(old *object.Service, s *store.Snapshot) bool {
+	svc, ok := s.Services.Get(old.ID)
+	return ok && svc.Spec.Labels[labelspec.Anywhere] != old.Spec.Labels[labelspec.Anywhere]
 }
 
 func (m *mirror) forget(r *object.Revision) {

@@ -77,7 +77,9 @@ func (s *Scheduler) meetings(partners []homes.Partner) []meeting {
 // the node cannot take the task now, and the task has to wait for it.
 func (s *Scheduler) withPartner(t *object.Task, d *demand, partners []homes.Partner, now time.Time) (n *candidateNode, why wait) {
 	for _, m := range s.meetings(partners) {
-		if d.check(m.node) == fit {
+		// A partner that runs on a drained node stays there because of the data.
+		staysThere := isEmptied(m.node.node) && slices.Contains(homes.Running(s.mirror.snap, m.partner.Service), m.node.node.ID)
+		if d.check(m.node) == fit || staysThere && d.checkAvailable(m.node) == fit {
 			return m.node, wait{}
 		}
 		if cause := s.mirror.awaited(t, d, m.node, now); cause.waits() {
@@ -97,7 +99,7 @@ func (s *Scheduler) placeWithPartner(t *object.Task, d *demand, partners []homes
 	case !why.waits():
 		s.assign(t, n, d, msgAssigned, now, c)
 	default:
-		s.waitFor(t, n, why, now, c).stale = true // check again later: the wait also ends if the partner goes
+		s.waitFor(t, n.node.ID, why, now, c).stale = true // check again later: the wait also ends if the partner goes
 	}
 	return true
 }

@@ -100,7 +100,7 @@ func TestPlan_ServicesThatShareDataRunTogether(t *testing.T) {
 		"a node for all":           {members: []member{{mounts: "v"}, {mounts: "v", constraint: "node.id==n2"}}, want: "a n2, b n2"},
 		"room for all":             {members: []member{{mounts: "v", cpus: 2}, {mounts: "v", cpus: 2}, {cpus: 1, runs: "n1"}, {runs: "n2"}, {runs: "n2"}, {cpus: 1, runs: "n3"}}, want: "a n2, b n2"},
 		"where the partner ran":    {members: []member{{mounts: "v"}, {mounts: "v", ran: "n2"}}, want: "a n2, b n2"},
-		"both lose their node":     {members: []member{{mounts: "v", ran: "n2"}, {mounts: "v", ran: "n2"}}, n2: drained, want: "a n1, b n1"},
+		"their node is drained":    {members: []member{{mounts: "v", ran: "n2"}, {mounts: "v", ran: "n2"}}, n2: drained, want: "a n2, b n2"},
 		"the partner's is paused":  {members: []member{{mounts: "v", runs: "n2"}, {mounts: "v"}}, n2: paused, want: "b: waiting for node n2, which has volume v of service a: it is paused"},
 		"its own data comes first": {members: []member{{mounts: "v", runs: "n1"}, {mounts: "v", ran: "n2"}}, want: "b n2"},
 		"a constraint comes first": {members: []member{{mounts: "v", runs: "n2"}, {mounts: "v", constraint: "node.id==n3"}}, want: "b n3"},
@@ -143,7 +143,7 @@ func TestPlan_TheFirstOfAStackWaitsForTheOthers(t *testing.T) {
 	}
 }
 
-func TestSharing_NamesWhatIsSplitOrLeftBehind(t *testing.T) {
+func TestSharing_NamesWhatIsSplit(t *testing.T) {
 	for name, tt := range map[string]struct {
 		members []member
 		deploy  member // the next spec of service b
@@ -164,10 +164,6 @@ func TestSharing_NamesWhatIsSplitOrLeftBehind(t *testing.T) {
 		"replicas on a volume of the swarm that the client has yet to create": {
 			members: []member{{mounts: "v:ro"}, {}}, deploy: member{mounts: "v", replicas: 2, partners: `{"v": ["b"]}`},
 		},
-		"it is sent away": {
-			members: []member{{}, {mounts: "/srv", runs: "n2"}}, deploy: member{mounts: "/srv", constraint: "node.id==n1"},
-			tie: "directory /srv", warning: "service b cannot run on n2, so directory /srv stays behind",
-		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s, _ := swarmOf(t, swarm.ServiceSpec{}, node("n1"), node("n2"))
@@ -179,7 +175,7 @@ func TestSharing_NamesWhatIsSplitOrLeftBehind(t *testing.T) {
 				t.Errorf("tie: %q", got)
 			}
 			spec := tt.deploy.spec("b")
-			got := append(homes.ReplacementWarnings(s.Snapshot(), spec), homes.SplitWarnings(s.Snapshot(), spec)...).Texts()
+			got := homes.SplitWarnings(s.Snapshot(), spec).Texts()
 			if len(got) != min(len(tt.warning), 1) || !strings.HasPrefix(strings.Join(got, ""), tt.warning) {
 				t.Errorf("warnings: %q", got)
 			}

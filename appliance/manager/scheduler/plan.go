@@ -11,6 +11,7 @@ import (
 	"skep/appliance/manager/loop"
 	"skep/store"
 	"skep/store/object"
+	"skep/store/volumes"
 )
 
 const (
@@ -111,13 +112,15 @@ func (s *Scheduler) place(g group, now time.Time, c *loop.Changes) (next time.Ti
 	delete(s.mirror.stuck, g)
 	d, limit := s.mirror.demand(g), len(c.Update)+loop.UnitLimit
 	tasks := bySlot(s.mirror.waiting[g])
+	// The spec does not show the anonymous volumes that have a record.
+	d.mounts = d.mounts || len(tasks) > 0 && len(volumes.UsesOf(s.mirror.snap, tasks[0])) > 0
 	outgoing, restore := s.leaveOut(tasks)
 	defer restore()
 	free := tasks[:0]
 	for _, t := range tasks {
 		takesOver := outgoing[t] != nil && d.takesRoom()
 		switch {
-		case t.NodeID == "" && !d.mounts && !d.local && !takesOver:
+		case t.NodeID == "" && !d.mounts && !d.local && !takesOver && (len(tasks) > 1 || t.Replaces == ""):
 			free = append(free, t)
 		case len(c.Update) >= limit || d.mounts && len(s.mounting.tasks.Update) >= maxMounting:
 			delete(s.mirror.stuck, g) // some of its tasks were not tried
@@ -148,7 +151,7 @@ func (s *Scheduler) placeBound(t *object.Task, d *demand, now time.Time, c *loop
 	case t.NodeID != "":
 		s.confirm(t, d, now, c)
 	default:
-		return d.local && s.placeWithData(t, d, now, c)
+		return d.local && s.placeWithData(t, d, now, c) || s.placeAsBefore(t, d, now, c)
 	}
 	return true
 }

@@ -146,7 +146,7 @@ func (s *Scheduler) nodeFor(t *object.Task, d *demand, group []*object.Volume, n
 	}
 	if housed == nil {
 		n, why = s.firstHome(t, d, group, now)
-		if n != nil && volumes.FailedDisk(n.node) != "" {
+		if n != nil && !why.waits() && volumes.FailedDisk(n.node) != "" {
 			// The task's local data or its partner is there, so it waits for that node.
 			why = lasting("its volumes cannot be created on " + volumes.NodeName(snap, n.node.ID) + ", where a disk has failed")
 		}
@@ -158,7 +158,12 @@ func (s *Scheduler) nodeFor(t *object.Task, d *demand, group []*object.Volume, n
 // firstHome returns the best node for a task whose volumes have no home, or why there is none. It
 // prefers the node with the slot's local volumes, then that of a partner, then those that suit the other users, too.
 func (s *Scheduler) firstHome(t *object.Task, d *demand, group []*object.Volume, now time.Time) (*candidateNode, wait) {
-	for _, trace := range homes.Of(s.mirror.snap, t) {
+	for i, trace := range homes.Of(s.mirror.snap, t) {
+		if i == 0 && homes.Awaited(s.mirror.snap, trace) {
+			if n, why := s.mirror.atHome(t, d, trace, now); n != nil || why.waits() {
+				return s.mirror.nodes[trace.Task.NodeID], why
+			}
+		}
 		if n := s.mirror.nodes[trace.Task.NodeID]; n != nil && d.check(n) == fit {
 			return n, wait{}
 		}

@@ -75,8 +75,12 @@ func unavailable(s *store.Snapshot, id string) string {
 // keepsTasksOf reports whether a drained node still runs the tasks of a volume that cannot leave it.
 // A drain must not take a database down for longer than its move needs.
 func keepsTasksOf(n *object.Node, v *object.Volume) bool {
-	emptied := n.Spec.Availability == swarm.NodeAvailabilityDrain && !homes.Restarting(n)
-	return emptied && n.Status.State == swarm.NodeStateReady && volumes.Stranded(v)
+	return isEmptied(n) && volumes.Stranded(v)
+}
+
+// isEmptied reports whether a node is connected, and drained for more than a restart.
+func isEmptied(n *object.Node) bool {
+	return n.Spec.Availability == swarm.NodeAvailabilityDrain && !homes.Restarting(n) && n.Status.State == swarm.NodeStateReady
 }
 
 // unfitHome returns why a task cannot be assigned to the home of v now.

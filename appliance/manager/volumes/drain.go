@@ -34,12 +34,18 @@ func (e *evidence) drained(node string) bool {
 	return ok && n.Spec.Availability == swarm.NodeAvailabilityDrain && !homes.Restarting(n)
 }
 
-// drain starts to move a volume off a drained node, together with the other volumes of its group. If the volume may
-// stay, it clears the history of failed moves.
+// mustLeave reports whether the home of v is drained, or no longer meets the constraints of a service that mounts v.
+func (e *evidence) mustLeave(v *object.Volume) bool {
+	n, ok := e.snap.Nodes.Get(v.Home)
+	return e.drained(v.Home) || ok && slices.ContainsFunc(e.usage.Group(v), func(m *object.Volume) bool { return e.usage.Excludes(m, n) })
+}
+
+// drain starts to move a volume that has to leave its node, together with the other volumes of its group. If the volume
+// may stay, it clears the history of failed moves.
 func (mv *mover) drain(v *object.Volume) {
 	// A shutdown moves the volume itself, after its final sync (handOver).
 	leavesNow := mv.leavesForMaintenance(v) && mv.inMaintenanceWithoutShutdown(v.Home)
-	if !mv.drained(v.Home) && !leavesNow {
+	if !mv.mustLeave(v) && !leavesNow {
 		if atRest := v.Move == nil && v.Left == ""; atRest {
 			v.MoveFailures = 0 // a user who drains the node again has probably fixed something, and should not wait
 		}

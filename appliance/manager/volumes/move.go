@@ -131,7 +131,7 @@ func (mv *mover) moveObstacle(v *object.Volume) (why string, silently bool) {
 		return mv.name(v.Home) + " is shutting down", m.Drain // the final sync and the handover of the shutdown come first
 	case m.Back != "":
 		return "", false
-	case m.Drain && !mv.drained(v.Home) && !mv.leavesForMaintenance(v):
+	case m.Drain && !mv.mustLeave(v) && !mv.leavesForMaintenance(v):
 		return "the drain has ended", true
 	case mv.drained(m.To):
 		return mv.name(m.To) + " is drained", m.Drain

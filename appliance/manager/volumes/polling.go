@@ -75,7 +75,7 @@ func (p *pass) unplaced() (size int64, found bool) {
 				working++
 			}
 		}
-		if working < p.usage.Protection(v).Standbys() || p.drained(v.Home) {
+		if working < p.usage.Protection(v).Standbys() || p.mustLeave(v) {
 			size += v.Size
 			found = true
 		}
@@ -95,7 +95,7 @@ func (p *pass) intervals() map[string]time.Duration {
 		for _, node := range nodesOf(v) {
 			need(node, pollHolder)
 		}
-		holdsDrainUp := v.MoveError != "" && p.drained(v.Home)
+		holdsDrainUp := v.MoveError != "" && p.mustLeave(v)
 		if v.Error != "" || holdsDrainUp {
 			need(v.Home, pollTroubled)
 		}

@@ -159,6 +159,8 @@ type Extra struct {
 	PlainVolumes bool            `json:"-"`
 	Volumes      []volumes.Grant `json:",omitempty"`
 	Spec         string          `json:",omitempty"`
+	// Inherited is not saved: the mounts have the result.
+	Inherited map[string]string `json:"-"`
 }
 
 func invalid(format string, args ...any) error {

@@ -1,0 +1,105 @@
+package swarmapi
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"path"
+	"slices"
+
+	"github.com/containerd/errdefs"
+	"github.com/moby/moby/api/types/mount"
+
+	"skep/admin/engine/pipeline"
+	"skep/store/errkind"
+	"skep/store/homes"
+	"skep/store/labelspec"
+	"skep/store/object"
+	"skep/store/volumes"
+)
+
+// dataStep refuses a change that would start a task without its data, or give that data a second writer. Each refusal
+// names the label that allows the change.
+func dataStep() pipeline.Step {
+	return pipeline.Step{For: pipeline.Request | pipeline.Plan, Check: func(_ context.Context, c *pipeline.Change) error {
+		return cmp.Or(checkMountsKept(c), checkWriterAdded(c), checkDataReachable(c))
+	}}
+}
+
+func refuseUnlessAnywhere(c *pipeline.Change, data, format string, args ...any) error {
+	return errkind.Errorf(errdefs.ErrFailedPrecondition, "%s, or give the service the label %s", fmt.Sprintf(format, args...), labelspec.AddAnywhere(c.Spec.Labels, data))
+}
+
+// checkMountsKept refuses a request that drops or replaces a mount with data. A deploy compares the mounts of its whole
+// stack before it plans, and has --allow-empty.
+func checkMountsKept(c *pipeline.Change) error {
+	if !c.Is(pipeline.Request) || c.Old == nil || !homes.HasRun(c.State, c.Old) {
+		return nil
+	}
+	isAnywhere := labelspec.DataAnywhere(c.Spec.Labels)
+	next := volumes.AllMounts(c.State, c.Spec.Name, &c.Spec.TaskTemplate)
+	for _, old := range volumes.AllMounts(c.State, c.Spec.Name, &c.Old.Spec.TaskTemplate) {
+		data := homes.DataOf(c.State, c.Old, old)
+		isKept := slices.ContainsFunc(next, func(m mount.Mount) bool { return isSameData(old, m) })
+		isGivenUp := isAnywhere(data) || isAnywhere(old.Target) || labelspec.DataAnywhere(c.Old.Spec.Labels)(data)
+		if data != "" && !isKept && !isGivenUp {
+			return refuseUnlessAnywhere(c, data, "service %s has its data at %s in %s, and would start without it: keep that mount",
+				c.Spec.Name, old.Target, labelspec.DescribeData(data))
+		}
+	}
+	return nil
+}
+
+func isSameData(a, b mount.Mount) bool {
+	subpath := func(m mount.Mount) string { return cmp.Or(m.VolumeOptions, &mount.VolumeOptions{}).Subpath }
+	return path.Clean(a.Target) == path.Clean(b.Target) && path.Clean(a.Source) == path.Clean(b.Source) && subpath(a) == subpath(b)
+}
+
+func checkWriterAdded(c *pipeline.Change) error {
+	saidByFile := c.Is(pipeline.Plan) && c.Spec.Labels[labelspec.Compose] != ""
+	if c.Old == nil || saidByFile {
+		return nil
+	}
+	data := homes.SecondWriter(c.State, c.Old, pipeline.Drafted(c.Old, *c.Spec))
+	if data == "" {
+		return nil
+	}
+	return refuseUnlessAnywhere(c, data, "service %s has had a single task writing to %s, and most databases are corrupted by a second one: keep one replica",
+		c.Spec.Name, labelspec.DescribeData(data))
+}
+
+func checkDataReachable(c *pipeline.Change) error {
+	tr, found := homes.Excluded(c.State, c.Old, *c.Spec)
+	if !found {
+		return checkCommonNode(c)
+	}
+	data, node := homes.Name(c.State, tr), volumes.NodeName(c.State, tr.Task.NodeID)
+	remedy := fmt.Sprintf("first run 'skep volume adopt %s --node %s', so that the volume moves with it", data, node)
+	if path.IsAbs(data) {
+		remedy = "allow that node"
+	}
+	return refuseUnlessAnywhere(c, tr.Volume, "service %s has its data in %s on %s, where it could no longer run: %s",
+		c.Spec.Name, labelspec.DescribeData(data), node, remedy)
+}
+
+// checkCommonNode refuses a new service that can run on some node, but on none together with the other users of its swarm
+// volume. In Docker each would have a volume of its own.
+func checkCommonNode(c *pipeline.Change) error {
+	svc := pipeline.Drafted(c.Old, *c.Spec)
+	if c.Old != nil || !c.Is(pipeline.Request) || !volumes.Concerns(c.State, svc) {
+		return nil
+	}
+	placement := object.NewPlacement(c.Spec.TaskTemplate.Placement)
+	allowed := slices.DeleteFunc(slices.Collect(c.State.Nodes.All()), func(n *object.Node) bool { return !placement.Allows(n) })
+	usage := volumes.NewUsage(c.State)
+	for _, use := range volumes.UsesIn(c.State, svc, 1) {
+		if use.Volume == nil || volumes.OfDriver(use.Mount) || len(usage.Users(use.Volume)) == 0 || len(allowed) == 0 {
+			continue
+		}
+		if !slices.ContainsFunc(allowed, func(n *object.Node) bool { return usage.Unfit(use.Volume, n) == "" }) {
+			return errkind.Errorf(errdefs.ErrFailedPrecondition, "services %s and %s cannot run on the same node, so they cannot both mount volume %s: %s",
+				usage.Users(use.Volume)[0].Service.Spec.Name, c.Spec.Name, use.Name, volumes.LocalRemedy)
+		}
+	}
+	return nil
+}
