@@ -99,8 +99,12 @@ func WrittenByBoth(s *store.Snapshot, a, b *object.Service) string {
 	return ""
 }
 
-// MayHaveData reports whether a task has had a volume, and may have left files in it.
-func MayHaveData(v *object.Volume) bool { return v.Home != "" && v.Vacant == 0 }
+// MayHaveData reports whether a task has had a volume, and may have left files in it. Vacancy is some seconds out of
+// date, so it counts only for anonymous volumes: many images declare one that they never use.
+func MayHaveData(v *object.Volume) bool {
+	isUnused := v.Labels[labelspec.Anonymous] != "" && v.Vacant > 0
+	return v.Home != "" && !isUnused
+}
 
 func writes(c Claim) bool { return !c.Mount.ReadOnly && concurrent(c) > 0 }
 

@@ -8,6 +8,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/store"
+	"skep/store/labelspec"
 	"skep/store/object"
 )
 
@@ -128,6 +129,13 @@ func (u *Usage) Group(v *object.Volume) []*object.Volume {
 		}
 	}
 	return group
+}
+
+// Anywhere reports whether v has users, and all that write to it say that their tasks may start without its data.
+func (u *Usage) Anywhere(v *object.Volume) bool {
+	lists := func(user User) bool { return labelspec.DataAnywhere(user.Service.Spec.Labels)(v.Name) }
+	needsIt := func(user User) bool { return !user.ReadOnly && !lists(user) }
+	return slices.ContainsFunc(u.Users(v), lists) && !slices.ContainsFunc(u.Users(v), needsIt)
 }
 
 // Excludes reports whether the constraints of a service that mounts v rule out a node.

@@ -101,9 +101,10 @@ func (mv *mover) noteVacancy(v *object.Volume) {
 }
 
 // restartVacantElsewhere starts the volumes of v's group, those that its tasks mount together, empty on another node.
-// It does so only if all were vacant when their home went down, and not while that node is restarting.
+// It does so only if all were vacant when their home went down, and not while that node is restarting. A volume that its
+// services list in [labelspec.Anywhere] need not be vacant, and continues from its copy if that node has one.
 func (mv *mover) restartVacantElsewhere(v *object.Volume) {
-	if v.Vacant <= 0 || !mv.gone(v.Home) {
+	if !mv.gone(v.Home) || v.Vacant <= 0 && !mv.usage.Anywhere(v) {
 		return
 	}
 	lostAt := mv.now
@@ -120,7 +121,9 @@ func (mv *mover) restartVacantElsewhere(v *object.Volume) {
 		changes := m.Move != nil || m.Removing || troubled
 		stillVacant := recent && !changes && m.Home == v.Home
 		isProtected := m.Options["backup"] != "" || rules.AsksForCopies(m)
-		return !stillVacant || isProtected
+		// A failover has a lease, and so loses less.
+		isGivenUp := mv.usage.Anywhere(m) && !changes && m.Home == v.Home && !mv.usage.Protection(m).Failover
+		return (!stillVacant || isProtected) && !isGivenUp
 	}
 	if slices.ContainsFunc(group, mayHaveData) || len(mv.wantedTasks(group)) == 0 {
 		return
@@ -133,10 +136,17 @@ func (mv *mover) restartVacantElsewhere(v *object.Volume) {
 	})
 	if node := best(candidates); node != "" {
 		for _, m := range group {
-			from := m.Home
-			rules.StartAnew(mv.snap, m, node)
+			from, taken := m.Home, lostAt.UnixNano()
+			if m.Vacant <= 0 && hasCompleteCopy(m, node) {
+				taken = rules.CopyOn(m, node).Taken
+				rules.Rehome(m, node, object.OriginCopy)
+				rules.Overtaken(m, taken)
+				rules.Choose(mv.snap, m)
+			} else {
+				rules.StartAnew(mv.snap, m, node)
+			}
 			// No user has chosen this, so status warns if the node returns with writes. No lease has stopped its tasks.
-			m.FailedOver = &object.Failover{From: from, Epoch: m.Epoch, Taken: lostAt.UnixNano(), Heard: lostAt.UnixNano(), At: mv.now.UnixNano()}
+			m.FailedOver = &object.Failover{From: from, Epoch: m.Epoch, Taken: taken, Heard: lostAt.UnixNano(), At: mv.now.UnixNano()}
 		}
 	}
 }
