@@ -14,6 +14,7 @@ import (
 
 	"skep/appliance/wire/volumerpc"
 	"skep/store"
+	"skep/store/labelspec"
 	"skep/store/object"
 	"skep/store/storetest"
 )
@@ -220,6 +221,29 @@ func TestSyncDue_TheEmptyCopyOfANewVolumeDoesNotWaitTheInterval(t *testing.T) {
 		standby := &object.VolumeCopy{Epoch: v.Epoch, Taken: ago(c.tried), Tried: ago(c.tried), Measured: !c.moved, Files: c.files}
 		if got := r.copier.syncDue(v, standby); got != c.want {
 			t.Errorf("%s: a sync is due: %v", name, got)
+		}
+	}
+}
+
+func TestPass_VolumesThatNeedNoProtectionLeaveALostNode(t *testing.T) {
+	copied := object.Volume{Copies: []object.VolumeCopy{{Node: "c", Epoch: 2, Taken: ago(2 * time.Hour)}}}
+	for listed, want := range map[string]string{"pg": "a  a ", "pg,wal": "c copy c new"} {
+		label := func(spec *swarm.ServiceSpec) { spec.Labels = map[string]string{labelspec.Anywhere: listed} }
+		r := twoVolumes{pg: object.Copy(copied), spec: label, nodes: map[string]string{"a": "down"}}.settle(t)
+		pg, wal := r.byID["id"], r.byID["wal"]
+		if got := fmt.Sprintf("%s %s %s %s", pg.Home, pg.Origin, wal.Home, wal.Origin); got != want {
+			t.Errorf("with %s listed: got %q, want %q", listed, got, want)
+		}
+	}
+}
+
+func TestPass_AVolumeLeavesANodeThatItsConstraintsExclude(t *testing.T) {
+	pinned := func(spec *swarm.ServiceSpec) {
+		spec.TaskTemplate.Placement = &swarm.Placement{Constraints: []string{"node.id==c"}}
+	}
+	for _, v := range (twoVolumes{spec: pinned}).settle(t).drafts {
+		if v.Move == nil || v.Move.To != "c" {
+			t.Errorf("volume %s has the move %+v, and the error %q", v.Name, v.Move, v.MoveError)
 		}
 	}
 }
