@@ -46,6 +46,7 @@ func (sn *sender) snapshotForCopies(ctx context.Context, homes []volumes.Held, r
 	if err != nil {
 		return nil, err
 	}
+	taken = sn.leases.notBeforeStop(taken, homes)
 	all := map[string]*snapshot{}
 	for _, home := range homes {
 		source := home.Data

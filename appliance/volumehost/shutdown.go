@@ -16,6 +16,8 @@ type shutdown struct {
 	mu sync.Mutex
 	// stopped has the entries of [rules.Shutdown.Stopped] that are not 0. They never change.
 	stopped map[string]int64
+	// lastStop is when the last of those entries was added.
+	lastStop time.Time
 }
 
 // BeginShutdown notes that the machine is ending in order, or that the node leaves its swarm.
@@ -62,11 +64,32 @@ func (l *leases) Shutdown() *rules.Shutdown {
 			since := max(time.Now().UnixNano(), home.Sent+1)
 			if l.dir.NoteStopped(home.ID, since) == nil {
 				s.stopped[home.ID] = since
+				s.lastStop = time.Now()
 			}
 		}
 		out.Stopped[home.ID] = s.stopped[home.ID]
 	}
 	return out
+}
+
+// notBeforeStop returns the time for a snapshot of homes that was taken at the time taken. If the clock has been set back,
+// their entries of [rules.Shutdown.Stopped] are in the future, and the last snapshot would seem to be missing writes.
+func (l *leases) notBeforeStop(taken time.Time, homes []volumes.Held) time.Time {
+	s := l.shutdown.Load()
+	if s == nil {
+		return taken
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	latest := taken.UnixNano()
+	for _, home := range homes {
+		hadWriters := s.stopped[home.ID] == 0 || taken.Before(s.lastStop)
+		if hadWriters {
+			return taken
+		}
+		latest = max(latest, s.stopped[home.ID])
+	}
+	return time.Unix(0, latest)
 }
 
 // writersOf reports whether anything writes to a volume, and whether a container that is no task does.
