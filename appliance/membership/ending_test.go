@@ -51,3 +51,19 @@ func TestLeave_FailsIfTheNodeStopsFirst(t *testing.T) {
 		t.Errorf("it has succeeded, and the node is still in the swarm %q", w1.keys.State().ClusterID)
 	}
 }
+
+func TestLeave_StaysIfItsHandOverIsInterrupted(t *testing.T) {
+	needs.Slow(t)
+	w := &world{T: t}
+	m1 := w.add("m1")
+	m1.init()
+	ctx, interrupt := context.WithCancel(t.Context())
+	m1.m.duringHandOver = interrupt
+	if err := m1.Leave(ctx, true); err == nil {
+		t.Fatal("it has succeeded")
+	}
+	m1.m.duringHandOver = nil
+	if err := m1.Leave(t.Context(), true); err != nil {
+		t.Errorf("the second attempt: %v", err)
+	}
+}

@@ -83,6 +83,7 @@ func (n *node) start() {
 	done := make(chan error, 1)
 	parts := membership.Parts{
 		Executor: n.m,
+		HandOver: n.m.handOver,
 		Describe: n.describe,
 		Gossip:   func(g membership.Gossip) { n.gossip.Store(&g) },
 	}
@@ -207,6 +208,15 @@ type machine struct {
 
 	mu    sync.Mutex
 	tasks map[string]bool
+	// duringHandOver is called by a hand-over of the volumes, if it is set.
+	duringHandOver func()
+}
+
+func (m *machine) handOver(context.Context) (resume func()) {
+	if m.duringHandOver != nil {
+		m.duringHandOver()
+	}
+	return func() {}
 }
 
 func (m *machine) Describe(context.Context) (swarm.NodeDescription, error) { return m.describe(), nil }
