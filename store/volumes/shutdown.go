@@ -10,9 +10,9 @@ import (
 	"skep/store/object"
 )
 
-// A home that shuts down or leaves the swarm hands its volumes over: their tasks stop, each standby gets a last sync,
-// and the volumes with automatic failover move to a standby. The leader does that, and the home waits for it. This file
-// has what both must agree on.
+// A home that shuts down or leaves the swarm hands its volumes over: their tasks stop, the volumes with automatic
+// failover move to a standby, and the standbys of the others get a last sync. The leader does that, and the home waits
+// for it. This file has what both must agree on.
 
 const (
 	// lastSyncTries is for how long a last sync may fail before the machine ends without it.

@@ -43,7 +43,7 @@ func (e *evidence) mustLeave(v *object.Volume) bool {
 // drain starts to move a volume that has to leave its node, together with the other volumes of its group. If the volume
 // may stay, it clears the history of failed moves.
 func (mv *mover) drain(v *object.Volume) {
-	// A shutdown moves the volume itself, after its final sync (handOver).
+	// A shutdown moves the volume itself, once its writers have stopped (handOver).
 	leavesNow := mv.leavesForMaintenance(v) && mv.inMaintenanceWithoutShutdown(v.Home)
 	if !mv.mustLeave(v) && !leavesNow {
 		if atRest := v.Move == nil && v.Left == ""; atRest {

@@ -12,8 +12,9 @@ import (
 
 // A clean shutdown of a volume's home, the node with its data, should lose no writes. The node enters maintenance,
 // which stops its tasks, and reports in its inventory (its response to the leader's polls) since when nothing has
-// written to each volume. Each standby, a node with a copy, then gets a final sync of the data, and a volume with
-// automatic failover moves there. The node delays its shutdown for the volumes that [rules.Shutdown.Pending] returns.
+// written to each volume. A volume with automatic failover then moves to a standby, a node with a copy. The standbys of
+// any other get a final sync of the data. The node delays its shutdown for the volumes that
+// [rules.Shutdown.Pending] returns.
 
 // finalSyncPause replaces max_pause in a final sync, which has no task to freeze.
 const finalSyncPause = time.Hour
@@ -51,7 +52,7 @@ func (e *evidence) finalSyncDue(batch []*object.Volume, node string) bool {
 	})
 }
 
-// handOver moves a group from a home that shuts down to its standby, once that has every write. Unlike a failover, a
+// handOver moves a group from a home that shuts down to its standby, once its writers have stopped. Unlike a failover, a
 // move waits for no lease, and leaves a copy on the old home instead of data that is set aside. standby is the node to
 // which the group would fail over, or "".
 func (fp *failoverPlanner) handOver(group []*object.Volume, standby string) {
@@ -64,8 +65,7 @@ func (fp *failoverPlanner) handOver(group []*object.Volume, standby string) {
 	}
 	stays := func(v *object.Volume) bool {
 		movable := v.Move == nil && rules.MovesBeforeShutdown(fp.usage, v)
-		caughtUp := movable && !d.Lacks(v, rules.CopyOn(v, standby))
-		return !caughtUp || !fp.confirmed(v)
+		return !movable || !fp.confirmed(v) || !fp.canFinishMove(v, standby, d)
 	}
 	// If all machines shut down at once, the tasks could not start on the standby either.
 	if fp.shutdownOf(standby) != nil || slices.ContainsFunc(group, stays) {
@@ -73,6 +73,20 @@ func (fp *failoverPlanner) handOver(group []*object.Volume, standby string) {
 	}
 	id := fmt.Sprintf("%s-%d", group[0].ID, fp.snap.Index)
 	fp.mover.begin(group, object.VolumeMove{ID: id, To: standby, Phase: object.MoveStopping, Started: fp.now.UnixNano()})
+}
+
+// canFinishMove reports whether one more sync completes a move of v to a node. d describes the shutdown of v's home.
+//
+// That sync also serves as the final sync of the shutdown, which would keep the tasks down for two more seconds to
+// record a fingerprint of the home. But a move that fails rules out a failover, so a copy whose syncs are failing has
+// to get the final sync first.
+func (e *evidence) canFinishMove(v *object.Volume, node string, d *rules.Shutdown) bool {
+	c := rules.CopyOn(v, node)
+	if !d.Lacks(v, c) {
+		return true
+	}
+	keepsUp := hasCompleteCopy(v, node) && c.Standby() && c.Epoch == v.Epoch && c.Error == "" && !c.Shrinks
+	return d.Stopped[v.ID] != 0 && keepsUp && e.maySyncTo(v, node)
 }
 
 // keepsLeaseForShutdown reports whether v keeps its lease although its standby could not take over now. A home that is

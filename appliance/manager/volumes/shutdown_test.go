@@ -16,10 +16,14 @@ func TestPass_AVolumeWithFailoverLeavesBeforeAReboot(t *testing.T) {
 	for name, c := range map[string]struct {
 		// shutsDown is set if the home reports a shutdown. Otherwise a user has begun its maintenance.
 		shutsDown, stillWrites, standbyShutsDown, oneManager bool
-		option                                               string
-		want                                                 object.MovePhase
+		// wroteSince is set if the copy is from before the tasks stopped, and failing if its last sync has failed.
+		wroteSince, failing bool
+		option              string
+		want                object.MovePhase
 	}{
 		"the standby has every write": {shutsDown: true, want: object.MoveStopping},
+		"the standby needs one sync":  {shutsDown: true, wroteSince: true, want: object.MoveStopping},
+		"its syncs are failing":       {shutsDown: true, wroteSince: true, failing: true},
 		"the swarm has one manager":   {shutsDown: true, oneManager: true, want: object.MoveStopping},
 		"the task is still stopping":  {shutsDown: true, stillWrites: true},
 		"the standby shuts down too":  {shutsDown: true, standbyShutsDown: true},
@@ -35,6 +39,12 @@ func TestPass_AVolumeWithFailoverLeavesBeforeAReboot(t *testing.T) {
 		}
 		if c.stillWrites {
 			l.shutdown.Stopped["id"] = 0
+		}
+		if c.wroteSince {
+			l.shutdown.Stopped["id"] = ago(0)
+		}
+		if c.failing {
+			l.v.Copies[0].Error = "no room"
 		}
 		if c.oneManager {
 			l.nodes["a"].ManagerStatus = nil
