@@ -141,8 +141,18 @@ func (w *nodes) must(err error) {
 func (w *nodes) node(name string) *nodetest.Node { return w.swarm.Node(w.t, name) }
 
 func (w *nodes) Run(ctx context.Context, machine string, args ...string) (string, error) {
+	return w.runClient(ctx, cmp.Or(w.outdated[machine], w.binary), machine, args)
+}
+
+func (w *nodes) Docker(ctx context.Context, machine string, args ...string) (string, error) {
+	docker, err := exec.CommandContext(ctx, "../../../packaging/scripts/docker-cli").Output()
+	w.must(err)
+	return w.runClient(ctx, strings.TrimSpace(string(docker)), machine, args)
+}
+
+func (w *nodes) runClient(ctx context.Context, client, machine string, args []string) (string, error) {
 	n := w.node(machine)
-	cmd := exec.CommandContext(ctx, cmp.Or(w.outdated[machine], w.binary), args...)
+	cmd := exec.CommandContext(ctx, client, args...)
 	cmd.Env = append(os.Environ(), "DOCKER_HOST="+n.Host(), "DOCKER_CONFIG="+n.Path("client"))
 	out, err := cmd.CombinedOutput()
 	return string(out), err

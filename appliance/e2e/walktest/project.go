@@ -72,8 +72,6 @@ type project struct {
 	// rows and walRows are the numbers of rows that the database has last acknowledged in its named volume, and in the
 	// anonymous one of its image.
 	rows, walRows int
-	// walIsEmptied is set once a deploy has warned that it does not keep the anonymous volume.
-	walIsEmptied bool
 	// upload is the text that the service feed has written to its folder. It is empty if that is unknown, or if the
 	// operator has given it up.
 	upload string

@@ -146,7 +146,7 @@ func (p *project) order() (engine string, requestErr, rowsLost error) {
 	if rows == 0 {
 		return "", errors.Join(errors.New("web stores no order"), err), nil
 	}
-	if rows <= p.rows || walRows <= p.walRows && !p.walIsEmptied {
+	if rows <= p.rows || walRows <= p.walRows {
 		return "", nil, violated(oneWriter, "its volume and its image's VOLUME had %d and %d rows, and with one more have %d and %d", p.rows, p.walRows, rows, walRows)
 	}
 	p.rows = rows

@@ -133,9 +133,6 @@ func (p *project) succeeded(a attempt, before stackState) error {
 	if a.fault != "" && a.fault != answersErrors { // Skep need not be sure enough of HTTP errors to fail
 		return violated(arrives, "the deploy has succeeded although %s has the fault %q", a.faulty, a.fault)
 	}
-	if a.StartFirst && strings.Contains(a.out, "/var/lib/wal is an anonymous volume, which is emptied") {
-		p.walIsEmptied = true // docs/compose.md says so for start-first
-	}
 	if slices.Contains(a.options, allowEmpty) {
 		p.giveUpData(a.names)
 	}

@@ -99,7 +99,7 @@ func steps() []step {
 }
 
 func stepNamed(name string) (step, bool) {
-	return findStep(slices.Concat(steps(), siteSteps(), upgradeSteps(), tunnelSteps(), forecastSteps(), keySteps(), historySteps()), name)
+	return findStep(slices.Concat(steps(), siteSteps(), upgradeSteps(), tunnelSteps(), forecastSteps(), keySteps(), historySteps(), plainSteps()), name)
 }
 
 // step returns a step of the script's kind of walk.

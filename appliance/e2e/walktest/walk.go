@@ -183,7 +183,7 @@ func (w *walk) all() error {
 	}
 	if w.Steps > 0 {
 		rng := rand.New(rand.NewPCG(w.Seed, math.MaxUint64-2))
-		for _, s := range append(keySteps(), historySteps()...) {
+		for _, s := range slices.Concat(keySteps(), historySteps(), plainSteps()) {
 			if err := w.take(Line{Step: s.name, Args: s.draw(rng, w.names).Args}); err != nil && !errors.Is(err, errSkip) {
 				return err
 			}
