@@ -333,6 +333,10 @@ func TestSnapshot_NamesTheCauseBeforeAndInsteadOfAFreezeInVain(t *testing.T) {
 	s := newStandby(t, memory(t, ""))
 	must(t, errors.Join(os.RemoveAll(s.from), os.Mkdir(s.from, 0o700), os.WriteFile(s.from+"/database", make([]byte, 256<<20), 0o600)))
 	s.view(nil).Close()
+	s.mirror.Expect(1, 200*time.Millisecond)
+	if h := s.mirror.HealthUnder(500 * time.Millisecond); h.Freeze != 0 {
+		t.Errorf("after a brief freeze, the health is %+v", h)
+	}
 	s.mirror.Expect(1, 4*time.Second)
 	if h := s.mirror.HealthUnder(time.Minute); h.Freeze != 0 {
 		t.Errorf("far from the limit, the health is %+v", h)

@@ -16,6 +16,8 @@ const (
 	// briefFreeze is how long a freeze that should be brief may take. It then ends, and the rest is copied while the
 	// writers run: a database may have renamed all of its log just before.
 	briefFreeze = 200 * time.Millisecond
+	// notableFreeze is the least that is reported. A busy machine takes a third of a short max_pause for any freeze.
+	notableFreeze = 300 * time.Millisecond
 	// longFreeze is the length from which it is better to go on than to freeze once more.
 	longFreeze = time.Second
 )
@@ -110,7 +112,7 @@ func (s *snapshot) tooLong(outcome string) error {
 func (s *snapshot) publishHealth(succeeded bool) {
 	for _, m := range s.mirrors {
 		var h Health
-		if nearsLimit := succeeded && m.freezes.usual() > s.maxPause/3; nearsLimit && m == s.costliest() {
+		if nearsLimit := succeeded && m.freezes.usual() > max(s.maxPause/3, notableFreeze); nearsLimit && m == s.costliest() {
 			h.Freeze, h.MaxPause = m.freezes.usual(), s.maxPause
 			h.Cause, h.Cure = m.explain()
 		}
