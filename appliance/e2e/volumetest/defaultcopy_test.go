@@ -17,7 +17,7 @@ func BenchmarkVolumeDefaultCopy(b *testing.B) {
 	r.Hardware = func(string) nodetest.Hardware { return nodetest.Hardware{FileSystem: "ext4", DiskBytes: 16 << 30} }
 	w := newStandingOn(r)
 	w.db.run("pgbench", "--initialize", "--quiet", "--scale="+strconv.Itoa(max(10 / *shrink, 1)))
-	w.skep().Run("volume", "update", pg, "--rm", "failover", "--rm", "every", "-o", "copies=1")
+	w.skep().Run("volume", "update", pg, "--rm", "failover", "--rm", "every")
 
 	const pairs, length = 12, 4 * time.Second
 	sums := map[bool]float64{}
@@ -44,6 +44,7 @@ func BenchmarkVolumeDefaultCopy(b *testing.B) {
 // setDefaultCopy returns when the volume has a default copy that has just been synced, or has neither a copy nor a mirror.
 func (w standing) setDefaultCopy(on bool) {
 	w.tb.Helper()
+	w.skep().Run("volume", "update", pg, "-o", "copies=1") // also because only an option that is set can be removed
 	if on {
 		w.skep().Run("volume", "update", pg, "--rm", "copies", "-o", "every=1s")
 		w.awaitCopy(pg, time.Now())
@@ -51,7 +52,6 @@ func (w standing) setDefaultCopy(on bool) {
 		w.skep().Run("volume", "update", pg, "--rm", "every")
 		return
 	}
-	w.skep().Run("volume", "update", pg, "-o", "copies=1")
 	dir := w.node(w.volumes()[pg].Home).Path("data", "volumes")
 	if !nodetest.Eventually(func() bool { return spaceByKind(dir)["mirror"] == 0 }) {
 		w.tb.Fatal("the home keeps its mirror, and so may still trace writes")

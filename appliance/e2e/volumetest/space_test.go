@@ -57,6 +57,37 @@ func TestCopies_TakeExtraSpaceOnlyForFilesThatChange(t *testing.T) {
 	}
 }
 
+func TestEarlierStates_OfPostgreSQLOutlastAFailover(t *testing.T) {
+	w := newStanding(t)
+	w.skep().Run("volume", "update", pg, "-o", "every=2s", "-o", "max_loss=1m")
+	w.db.run("pgbench", "--initialize", "--quiet", "--scale=3")
+	for range 4 {
+		w.db.run("pgbench", "--no-vacuum", "--transactions=20")
+		w.awaitCopy(pg, time.Now())
+	}
+	home := w.node(w.ready().Home)
+	w.manager = w.other("mgr", home)
+	home.PowerOff(t)
+	now := w.await(pg, "has left "+home.Name, func(v api.Volume) bool { return v.Home != home.Name }).Home
+	w.db.query("UPDATE pgbench_accounts SET abalance = 1; CHECKPOINT")
+	var state string
+	if !nodetest.Eventually(func() bool {
+		for row := range strings.Lines(w.skep().Run("volume", "ls", "--all")) {
+			if f := strings.Fields(row); len(f) > 2 && f[1] == now && f[2] == "earlier" {
+				state = w.Find(row, ` ([0-9a-f]{8}) `)
+			}
+		}
+		return state != ""
+	}) {
+		t.Fatalf("%s has no earlier state", now)
+	}
+	w.skep().Run("volume", "promote", pg, "--data", state, "--yes")
+	const sum = "SELECT (SELECT sum(abalance) FROM pgbench_accounts) = (SELECT sum(delta) FROM pgbench_history)"
+	if got := strings.TrimSpace(w.db.query(sum)); got != "t" {
+		t.Errorf("the accounts of the earlier state match its history: %s", got)
+	}
+}
+
 // diskUsageWithCopies returns the space that all nodes take for each byte of a running service's files. The service also
 // appends to a log next to them.
 func diskUsageWithCopies(tb testing.TB, files int) float64 {
