@@ -13,7 +13,6 @@ import (
 
 	"skep/store/labelspec"
 	"skep/store/object"
-	"skep/store/volumes"
 )
 
 // An anonymous volume is a mount without a source, or a path that the image declares with VOLUME. Compose hands it
@@ -175,5 +174,5 @@ func (r *anonymous) runningMount(s *types.ServiceConfig, target string) (_ *moun
 }
 
 func (r *anonymous) anonymousName(s *types.ServiceConfig, target string) string {
-	return volumes.AnonymousPrefix(r.stack.name+"_"+s.Name, target)
+	return object.AnonymousPrefix(r.stack.name+"_"+s.Name, target)
 }

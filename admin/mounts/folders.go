@@ -14,7 +14,6 @@ import (
 	"skep/exec/filetree"
 	"skep/store/labelspec"
 	"skep/store/object"
-	"skep/store/volumes"
 )
 
 // Mounts can be nested, such as ./data and ./data/db, and under Compose they then see the same files. So each mount is
@@ -47,7 +46,7 @@ type Version struct {
 }
 
 // volumeName returns the name of the volume for a path, given the path's key.
-func volumeName(stack, key string) string { return volumes.NameForPath(stack+"_dir", key) }
+func volumeName(stack, key string) string { return object.NameForPath(stack+"_dir", key) }
 
 // folderFor returns the volume that stands for exactly the path of a mount. The swarm may have it already.
 func folderFor(s *Swarm, m *Path) *Folder {

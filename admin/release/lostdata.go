@@ -19,7 +19,6 @@ import (
 	"skep/store/datapath"
 	"skep/store/labelspec"
 	"skep/store/object"
-	"skep/store/volumes"
 )
 
 // Place is where a mount has its data: a volume and a path inside it or, if Volume is empty, a path on the node.
@@ -99,8 +98,8 @@ func (s Succession) FormerMounts(spec *swarm.ServiceSpec) (mounts []mount.Mount)
 // whose place spec mounts something else.
 func (s Succession) hiddenAnonymous(live, spec *swarm.ServiceSpec) (mounts []mount.Mount) {
 	for _, m := range mountsOf(spec) {
-		name := volumes.AnonymousName(spec.Name, m.Target)
-		isKept := volumes.IsAnonymous(m) || strings.ReplaceAll(m.Source, "{{.Task.Slot}}", "1") == name
+		name := object.AnonymousName(spec.Name, m.Target)
+		isKept := object.IsAnonymous(m) || strings.ReplaceAll(m.Source, "{{.Task.Slot}}", "1") == name
 		if s.Volumes[name][labelspec.Anonymous] != "" && !isKept && PlaceAt(live, m.Target) == (Place{}) {
 			mounts = append(mounts, mount.Mount{Type: mount.TypeVolume, Source: name, Target: m.Target})
 		}

@@ -6,14 +6,9 @@ package volumes
 // service and the path, and [AnonymousMounts] derives the mount from it.
 
 import (
-	"crypto/sha256"
-	"fmt"
 	"iter"
 	"path"
-	"regexp"
 	"slices"
-	"strings"
-	"sync"
 
 	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/swarm"
@@ -23,21 +18,13 @@ import (
 	"skep/store/object"
 )
 
-// AnonymousPrefix returns the name of the volumes that keep the anonymous volume of a service at a path, without the slot.
-func AnonymousPrefix(service, target string) string {
-	return NameForPath(service+"_anon", "."+path.Clean(target))
-}
-
-// AnonymousName returns the name of the volume that keeps the anonymous volume of a service with one task.
-func AnonymousName(service, target string) string { return AnonymousPrefix(service, target) + ".1" }
-
 // Anonymous yields the records that keep the anonymous volumes of a service, by their paths in the container.
 func Anonymous(s *store.Snapshot, service string) iter.Seq2[string, *object.Volume] {
 	return func(yield func(string, *object.Volume) bool) {
 		for v := range s.Volumes.WithNamePrefix(service + "_anon") {
 			of, target := labelspec.AnonymousOf(v.Labels)
 			// Anybody can label a volume, so the name has to agree.
-			isOwn := of == service && v.Name == AnonymousName(service, target)
+			isOwn := of == service && v.Name == object.AnonymousName(service, target)
 			if isOwn && !v.Removing && !yield(target, v) {
 				return
 			}
@@ -57,7 +44,7 @@ func AnonymousMounts(s *store.Snapshot, service string, spec *swarm.TaskSpec) (a
 		if i := slices.IndexFunc(given, func(g mount.Mount) bool { return path.Clean(g.Target) == target }); i >= 0 {
 			m = given[i]
 		}
-		if IsAnonymous(m) {
+		if object.IsAnonymous(m) {
 			m.Source = v.Name
 			added = append(added, m)
 		}
@@ -75,26 +62,4 @@ func AllMounts(s *store.Snapshot, service string, spec *swarm.TaskSpec) []mount.
 		return slices.ContainsFunc(added, func(a mount.Mount) bool { return a.Target == m.Target })
 	}
 	return append(slices.DeleteFunc(slices.Clone(object.MountsOf(spec)), isReplaced), added...)
-}
-
-// IsAnonymous reports whether a mount asks for a writable volume without a name. With options of a driver, it may be a
-// network share instead.
-func IsAnonymous(m mount.Mount) bool {
-	return m.Type == mount.TypeVolume && m.Source == "" && !m.ReadOnly && len(optionsIn(&m)) == 0
-}
-
-var (
-	plainKey = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^\.(/[\w-]+)*$`) })
-	notPlain = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`[^\w-]+`) })
-)
-
-// NameForPath returns the name of the volume that stands for a path: prefix.data.db for ./data/db. If that form would
-// be ambiguous or too long, the name also has a hash of the path, so that different paths get different names.
-func NameForPath(prefix, key string) string {
-	const longest = 100
-	words := strings.TrimRight("."+strings.Trim(notPlain().ReplaceAllString(key, "."), "."), ".")
-	if plainKey().MatchString(key) && len(words) <= longest {
-		return prefix + words
-	}
-	return fmt.Sprintf("%s-%.4x%s", prefix, sha256.Sum256([]byte(key)), words[:min(len(words), longest)])
 }

@@ -63,7 +63,7 @@ func hasOneWriterInSlot(svc *object.Service, use Use) bool {
 
 func isAnywhere(svc *object.Service, name string, m *mount.Mount) bool {
 	lists := labelspec.DataAnywhere(svc.Spec.Labels)
-	return lists(name) || lists(m.Source) || m.Target != "" && name == AnonymousName(svc.Spec.Name, m.Target) && lists(m.Target)
+	return lists(name) || lists(m.Source) || m.Target != "" && name == object.AnonymousName(svc.Spec.Name, m.Target) && lists(m.Target)
 }
 
 // SecondWriter returns a swarm volume to which the only task of old writes, and which next still mounts, or "". For an

@@ -87,7 +87,7 @@ func anonymousWarnings(s *store.Snapshot, old *object.Service, spec swarm.Servic
 	}
 	for _, point := range running().Mounts {
 		isNamed := slices.ContainsFunc(volumes.AllMounts(s, old.Spec.Name, &old.Spec.TaskTemplate), func(m mount.Mount) bool {
-			return !volumes.IsAnonymous(m) && path.Clean(m.Target) == point.Destination
+			return !object.IsAnonymous(m) && path.Clean(m.Target) == point.Destination
 		})
 		holdsData := datapath.InContainer(point.Destination) && !labelspec.DataAnywhere(spec.Labels)(point.Destination)
 		if isWritten := point.Type == mount.TypeVolume && point.RW; isWritten && !isNamed && holdsData {

@@ -104,7 +104,7 @@ func mayConvert(c *pipeline.Change, m mount.Mount) bool {
 // keepsAnonymous reports whether a service gets the same anonymous volume at a path in each task.
 func keepsAnonymous(spec *swarm.ServiceSpec, target string) bool {
 	isAnywhere := labelspec.DataAnywhere(spec.Labels)
-	isGivenUp := isAnywhere(target) || isAnywhere(volumes.AnonymousName(spec.Name, target))
+	isGivenUp := isAnywhere(target) || isAnywhere(object.AnonymousName(spec.Name, target))
 	return object.HasOneTask(spec) && !isGivenUp
 }
 
@@ -156,7 +156,7 @@ func anonymousTargets(spec *swarm.ServiceSpec, declared []string) []string {
 		isAnonymous[path.Clean(target)] = true
 	}
 	for _, m := range object.MountsOf(&spec.TaskTemplate) {
-		isAnonymous[path.Clean(m.Target)] = volumes.IsAnonymous(m)
+		isAnonymous[path.Clean(m.Target)] = object.IsAnonymous(m)
 	}
 	var options container.HostConfig
 	if c := spec.TaskTemplate.ContainerSpec; c != nil {
@@ -200,7 +200,7 @@ func (in *implicit) write(tx *store.Tx) {
 		}
 	}
 	for _, target := range slices.Compact(slices.Sorted(slices.Values(slices.Concat(in.anonymous, in.returning)))) {
-		name, label := volumes.AnonymousName(c.Spec.Name, target), c.Spec.Name+":"+target
+		name, label := object.AnonymousName(c.Spec.Name, target), c.Spec.Name+":"+target
 		switch v := volumes.Named(s, name); {
 		case !keepsAnonymous(c.Spec, target):
 		case v == nil && slices.Contains(in.anonymous, target):

@@ -1,0 +1,47 @@
+package object
+
+// Some volumes have no name of a user's choice: anonymous ones, and those for a project's directories. The client and the
+// managers derive the same names for them.
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"path"
+	"regexp"
+	"strings"
+	"sync"
+
+	"github.com/moby/moby/api/types/mount"
+)
+
+// AnonymousPrefix returns the name of the volumes that keep the anonymous volume of a service at a path, without the slot.
+func AnonymousPrefix(service, target string) string {
+	return NameForPath(service+"_anon", "."+path.Clean(target))
+}
+
+// AnonymousName returns the name of the volume that keeps the anonymous volume of a service with one task.
+func AnonymousName(service, target string) string { return AnonymousPrefix(service, target) + ".1" }
+
+// IsAnonymous reports whether a mount asks for a writable volume without a name. With options of a driver, it may be a
+// network share instead.
+func IsAnonymous(m mount.Mount) bool {
+	o := m.VolumeOptions
+	hasOptions := o != nil && o.DriverConfig != nil && len(o.DriverConfig.Options) > 0
+	return m.Type == mount.TypeVolume && m.Source == "" && !m.ReadOnly && !hasOptions
+}
+
+var (
+	plainKey = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^\.(/[\w-]+)*$`) })
+	notPlain = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`[^\w-]+`) })
+)
+
+// NameForPath returns the name of the volume that stands for a path: prefix.data.db for ./data/db. If that form would
+// be ambiguous or too long, the name also has a hash of the path, so that different paths get different names.
+func NameForPath(prefix, key string) string {
+	const longest = 100
+	words := strings.TrimRight("."+strings.Trim(notPlain().ReplaceAllString(key, "."), "."), ".")
+	if plainKey().MatchString(key) && len(words) <= longest {
+		return prefix + words
+	}
+	return fmt.Sprintf("%s-%.4x%s", prefix, sha256.Sum256([]byte(key)), words[:min(len(words), longest)])
+}
