@@ -224,6 +224,21 @@ func TestData_AConstraintMayNotExcludeLocalData(t *testing.T) {
 	w.put(withServiceLabels(db, "team=a"), "")
 }
 
+func TestData_AConstraintMayJoinDataThatIsSplit(t *testing.T) {
+	w := newDataSwarm(t)
+	w.do("POST /volumes/create", `{"Name":"old"}`, "")
+	db := withMounts("db", 1, named("old"))
+	w.put(db, "")
+	w.runHere("db")
+	w.put(withMounts("web", 1, named("old")), "")
+	web := w.stored("web")
+	w.m.store.Write(t, func(tx *store.Tx) {
+		tx.Create(&object.Task{ID: "t", ServiceID: web.ID, SpecVersion: web.SpecVersion, Slot: 1, NodeID: "wrk1id", RunningSince: 1})
+	})
+	db.TaskTemplate.Placement = &swarm.Placement{Constraints: []string{"node.hostname==wrk1"}}
+	w.put(db, "")
+}
+
 func TestData_TheServicesOfAStackShareAVolume(t *testing.T) {
 	w := newDataSwarm(t)
 	inStack := func(name string, replicas uint64) swarm.ServiceSpec {

@@ -215,12 +215,6 @@ func TestTraps_AnUpdateKnowsWhatTheImageDeclares(t *testing.T) {
 	reply := w.update(db)
 	warnsOf(t, reply, "unhealthy")
 	silentOn(t, reply, "anonymous") // the node hands it on
-	db.UpdateConfig = &swarm.UpdateConfig{Order: swarm.UpdateOrderStartFirst}
-	db.TaskTemplate.ForceUpdate++
-	reply = w.update(db)
-	warnsOf(t, reply, "anonymous volume 4f2c81d0")
-	silentOn(t, reply, "anonymous volume named")
-	db.UpdateConfig = nil
 	db.TaskTemplate.Placement = &swarm.Placement{Constraints: []string{"node.hostname!=wrk1"}}
 	silentOn(t, w.update(db), "anonymous")
 	db.TaskTemplate.Placement.Constraints = []string{"node.hostname==wrk1"}
@@ -229,6 +223,7 @@ func TestTraps_AnUpdateKnowsWhatTheImageDeclares(t *testing.T) {
 	db.Mode.Replicated.Replicas = new(uint64(0))
 	reply = w.update(db)
 	warnsOf(t, reply, "anonymous volume 4f2c81d0")
+	silentOn(t, reply, "anonymous volume named")
 	silentOn(t, reply, "unhealthy")
 }
 

@@ -168,6 +168,9 @@ func (c *Controller) Start(ctx context.Context) error {
 		if err := c.awaitClient(ctx); err != nil {
 			return err
 		}
+		if err := c.stopPredecessors(ctx, in); err != nil {
+			return c.startFailed(ctx, in, err)
+		}
 		if err := c.updateFolders(ctx); err != nil {
 			return c.startFailed(ctx, in, err)
 		}

@@ -22,7 +22,32 @@ func Exclusive(svc *object.Service, name string) bool {
 // Awaited reports whether a task must not start on another node than that of a trace.
 func Awaited(s *store.Snapshot, tr Trace) bool {
 	svc, ok := s.Services.Get(tr.Task.ServiceID)
-	return ok && Exclusive(svc, tr.Volume) && !givenUp(s, svc, tr)
+	return ok && Exclusive(svc, tr.Volume) && !givenUp(s, svc, tr) && !choosesOtherCopy(s, svc, tr)
+}
+
+// choosesOtherCopy reports whether the constraints of svc exclude the node of a trace, and allow another one on which tasks
+// have used the same name. That is how a user returns to data that was left behind, or joins data that is split.
+func choosesOtherCopy(s *store.Snapshot, svc *object.Service, tr Trace) bool {
+	placement := object.NewPlacement(svc.Spec.TaskTemplate.Placement)
+	allows := func(node string) bool {
+		n, ok := s.Nodes.Get(node)
+		return ok && placement.Allows(n)
+	}
+	if _, isMember := s.Nodes.Get(tr.Task.NodeID); !isMember || allows(tr.Task.NodeID) {
+		return false
+	}
+	name := Name(s, tr)
+	for n := range s.Nodes.All() {
+		if allows(n.ID) && slices.Contains(Marked(n), name) {
+			return true
+		}
+	}
+	for other := range s.Services.All() {
+		if slices.ContainsFunc(usesOf(s, other), func(use Trace) bool { return allows(use.Task.NodeID) && Name(s, use) == name }) {
+			return true
+		}
+	}
+	return false
 }
 
 // Stays returns the name of the local data without which the successor of a task would not start, or "".
@@ -48,7 +73,7 @@ func Excluded(s *store.Snapshot, old *object.Service, spec swarm.ServiceSpec) (_
 			continue
 		}
 		wasAllowed := old == nil || object.NewPlacement(old.Spec.TaskTemplate.Placement).Allows(n)
-		if wasAllowed && !object.NewPlacement(spec.TaskTemplate.Placement).Allows(n) {
+		if wasAllowed && !object.NewPlacement(spec.TaskTemplate.Placement).Allows(n) && !choosesOtherCopy(s, svc, tr) {
 			return tr, true
 		}
 	}

@@ -11,7 +11,6 @@ import (
 	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/swarm"
 
-	"skep/admin/engine/pipeline"
 	"skep/admin/engine/swarmstate"
 	"skep/store"
 	"skep/store/datapath"
@@ -75,14 +74,12 @@ func hasHealthCheck(spec swarm.ServiceSpec, running inspection) bool {
 }
 
 // anonymousWarnings names the anonymous volumes without a record that an update leaves behind. Their node hands them on
-// only to a task that starts there after the old one has stopped.
+// only to the next task there.
 func anonymousWarnings(s *store.Snapshot, old *object.Service, spec swarm.ServiceSpec, running inspection) (warnings warning.List) {
 	// Replicas expect to be replaced.
 	runsOne := object.HasOneTask(&old.Spec) && s.CountTasks(old.ID).Running == 1
-	next := pipeline.Drafted(old, spec)
-	startsFirst := volumes.StartsFirst(next) && homes.StopsFirst(s, next) == ""
-	isHandedOn := !startsFirst && !homes.Evicts(s, spec) && !object.ScaledToZero(&spec)
-	if !runsOne || isHandedOn || !endsTasks(s, old, spec) {
+	isHandedOn := !homes.Evicts(s, spec) && !object.ScaledToZero(&spec)
+	if !runsOne || isHandedOn {
 		return nil
 	}
 	for _, point := range running().Mounts {

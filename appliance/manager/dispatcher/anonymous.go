@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"maps"
 
-	"skep/appliance/manager/replace"
 	"skep/store"
 	"skep/store/labelspec"
 	"skep/store/object"
@@ -29,9 +28,6 @@ func withAnonymous(snap *store.Snapshot, rev *object.Revision) (_ *object.Revisi
 		for _, m := range added {
 			variant += m.Source + " "
 		}
-	}
-	if replace.StartsFirst(snap, svc) { // the old and the new task would both write
-		return &sent, variant
 	}
 	except := svc.Spec.Labels[labelspec.Anywhere]
 	sent.Service.Labels = maps.Collect(maps.All(rev.Service.Labels))
