@@ -25,6 +25,7 @@ import (
 	"github.com/moby/moby/api/types/registry"
 	"github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/api/types/system"
+	"github.com/moby/moby/api/types/volume"
 	"github.com/moby/moby/client"
 	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
@@ -348,6 +349,8 @@ func (hostFacts) Version(context.Context) (system.VersionResponse, error) {
 }
 
 type noVolumes struct{ hostapi.Volumes }
+
+func (noVolumes) List(context.Context, bool) ([]volume.Volume, error) { return nil, nil }
 
 // manager is a node's API on a unix socket.
 type manager struct {

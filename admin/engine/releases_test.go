@@ -16,7 +16,6 @@ import (
 
 	"skep/admin"
 	"skep/admin/api"
-	"skep/admin/engine"
 	"skep/admin/release"
 	"skep/store"
 	"skep/store/labelspec"
@@ -26,9 +25,9 @@ import (
 // releaseSwarm is a leader that carries releases out, and has no other loop.
 type releaseSwarm struct{ *volumeSwarm }
 
-func newReleaseSwarm(t *testing.T, options ...func(*engine.Config)) releaseSwarm {
+func newReleaseSwarm(t *testing.T) releaseSwarm {
 	t.Helper()
-	w := releaseSwarm{newVolumeSwarm(t, options...)}
+	w := releaseSwarm{newVolumeSwarm(t)}
 	ctx, stop := context.WithCancel(t.Context())
 	ended := make(chan error)
 	go func() { ended <- w.releases.CarryOut(ctx, w.m.store) }()

@@ -3,6 +3,7 @@ package engine_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"reflect"
 	"slices"
 	"testing"
@@ -182,7 +183,10 @@ func TestData_ASingleWriterStaysSingle(t *testing.T) {
 		for v := range w.m.store.Snapshot().Volumes.All() {
 			w.settle(v.Name, w.m.nodeID)
 		}
-		label := labelspec.Anywhere + "=" + data
+		label := labelspec.Shared + "=" + data
+		if m.Source == "" {
+			label = labelspec.Anywhere + "=" + data
+		}
 		w.put(db(2), label)
 		w.put(db(0), "")
 		w.put(db(2), label)
@@ -250,8 +254,8 @@ func TestData_TheServicesOfAStackShareAVolume(t *testing.T) {
 	w.put(inStack("s_worker", 3), "")
 	w.wantOptions("s_files", "shared=true")
 	w.settle("s_files", w.m.nodeID)
-	w.put(inStack("s_web", 2), labelspec.Anywhere+"=s_files")
-	w.put(withMounts("stranger", 1, named("s_files")), labelspec.Anywhere+"=s_files")
+	w.put(inStack("s_web", 2), labelspec.Shared+"=s_files")
+	w.put(withMounts("stranger", 1, named("s_files")), labelspec.Shared+"=s_files")
 
 	pinned := func(name, node string) swarm.ServiceSpec {
 		spec := inStack(name, 1)
@@ -260,6 +264,47 @@ func TestData_TheServicesOfAStackShareAVolume(t *testing.T) {
 	}
 	w.put(pinned("s_here", "node1"), "")
 	w.put(pinned("s_there", "wrk1"), labelspec.Local+"=true")
+	spread := inStack("s_spread", 2)
+	spread.TaskTemplate.Placement = &swarm.Placement{MaxReplicas: 1}
+	w.put(spread, labelspec.Local+"=true")
+
+	// The order of creation does not matter while no task has a node.
+	w = newDataSwarm(t)
+	w.put(inStack("s_worker", 3), "")
+	w.put(inStack("s_web", 1), "")
+	w.wantOptions("s_files", "shared=true")
+}
+
+func TestData_DockersClientCannotAddTheSameProgramUnderAnotherName(t *testing.T) {
+	w := newDataSwarm(t)
+	inStack := func(name string, args ...string) swarm.ServiceSpec {
+		m := named("s_pg")
+		m.VolumeOptions = &mount.VolumeOptions{Labels: map[string]string{api.StackLabel: "s"}}
+		spec := withServiceLabels(withMounts(name, 1, m), api.StackLabel+"=s")
+		spec.TaskTemplate.ContainerSpec.Args = args
+		return spec
+	}
+	w.put(inStack("s_db"), "")
+	w.put(inStack("s_twin"), "") // it comes with the same deploy
+	db := w.stored("s_db")
+	w.m.store.Write(t, func(tx *store.Tx) {
+		tx.Create(&object.Task{ID: "t", ServiceID: db.ID, SpecVersion: db.SpecVersion, Slot: 1, NodeID: w.m.nodeID, RunningSince: 1})
+	})
+	w.put(inStack("s_postgres"), "--prune")
+	w.put(inStack("s_worker", "work"), "")
+}
+
+func TestData_ARollbackKeepsAMountThatHasData(t *testing.T) {
+	for state, refusal := range map[swarm.UpdateState]string{swarm.UpdateStateCompleted: "previous spec does not mount", swarm.UpdateStatePaused: ""} {
+		w := newDataSwarm(t)
+		w.put(withMounts("db", 1), "")
+		w.put(withMounts("db", 1, named("pg")), "")
+		w.settle("pg", w.m.nodeID)
+		db := object.Copy(w.stored("db"))
+		db.UpdateStatus = &swarm.UpdateStatus{State: state}
+		w.m.store.Write(t, func(tx *store.Tx) { tx.Update(db) })
+		w.do(fmt.Sprintf("POST /services/%s/update?rollback=previous&version=%d", db.ID, w.stored("db").Version.Index), db.Spec, refusal)
+	}
 }
 
 func TestData_ARenamedServiceOfAStackGetsNoSecondWriter(t *testing.T) {

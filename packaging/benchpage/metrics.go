@@ -19,7 +19,7 @@ func sections() []section {
 		{"Failures and updates", ofFailures()},
 		{"Networks", ofNetworks()},
 		{"The HTTP proxy", ofProxy()},
-		{"Volumes on real nodes", ofVolumes()},
+		{"Volumes on real nodes", append(ofVolumes(), ofVolumeCosts()...)},
 		{"A large database with a standby copy", ofDatabase()},
 		{"Copies of volumes", ofCopies()},
 		{"One node", ofNodes()},

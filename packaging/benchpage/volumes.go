@@ -47,6 +47,11 @@ func ofVolumes() []metric {
 			name: "pause of the leader's reboot", method: "the same, if the home was the leader",
 			value: "VolumeReboot leader-s", unit: "s", figure: atMost(5),
 		},
+	}
+}
+
+func ofVolumeCosts() []metric {
+	return []metric{
 		{
 			name: "disk for two copies", method: "1 GB in 10,000 unchanging files of a running service, on ext4, after three syncs; all that the volumes of both nodes take",
 			value: "VolumeIdleSpace x", unit: "times their size", figure: atMost(2.2),

@@ -18,7 +18,7 @@ func StopsFirst(s *store.Snapshot, svc *object.Service) string {
 	if name := swarmvolumes.StopsFirst(s, svc); name != "" {
 		return name
 	}
-	for _, name := range unguarded(s, svc) {
+	for _, name := range unshared(s, svc) {
 		// A global service has one task on each node. Replicas may be on one node anyway.
 		if hasOneWriter := Exclusive(svc, name) || object.IsGlobal(svc.Spec.Mode); hasOneWriter {
 			return name
@@ -34,13 +34,23 @@ func SecondWriter(s *store.Snapshot, old, next *object.Service) string {
 	if !scalesUp || hadReplicas(s, old) || !HasRun(s, old) {
 		return ""
 	}
-	isAnywhere := labelspec.DataAnywhere(next.Spec.Labels)
+	isShared := labelspec.DataShared(next.Spec.Labels)
 	for _, name := range unguarded(s, old) {
-		if slices.Contains(written(next), name) && !bySlot(name) && !isAnywhere(name) {
+		if slices.Contains(written(next), name) && !bySlot(name) && !isShared(name) {
 			return name
 		}
 	}
 	return swarmvolumes.SecondWriter(s, old, next)
+}
+
+// WrittenByBoth returns a volume or directory to which two services write, although no user has said that any task may, or "".
+func WrittenByBoth(s *store.Snapshot, a, b *object.Service) string {
+	for _, name := range unshared(s, a) {
+		if slices.Contains(unshared(s, b), name) && !strings.Contains(name, "{{") {
+			return name
+		}
+	}
+	return swarmvolumes.WrittenByBoth(s, a, b)
 }
 
 // HasRun reports whether a task of svc has started, or may be starting.
@@ -72,6 +82,11 @@ func hadReplicas(s *store.Snapshot, svc *object.Service) bool {
 func LocalData(s *store.Snapshot, svc *object.Service) []string {
 	tied := followed(svc, &svc.Spec.TaskTemplate)
 	return slices.DeleteFunc(unguarded(s, svc), func(name string) bool { return !slices.Contains(tied, name) })
+}
+
+// unshared is [unguarded] without the data that [labelspec.Shared] lists.
+func unshared(s *store.Snapshot, svc *object.Service) []string {
+	return slices.DeleteFunc(unguarded(s, svc), labelspec.DataShared(svc.Spec.Labels))
 }
 
 // unguarded is [written] without the data that [labelspec.Anywhere] lists, and without the swarm volumes, whose records

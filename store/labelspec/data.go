@@ -10,7 +10,17 @@ import (
 // node. The returned function reports whether the list covers a volume name or a path. A listed directory covers
 // everything below it, and a stack's volume may be listed without the stack's prefix, as in the Compose file.
 func DataAnywhere(labels map[string]string) func(name string) bool {
-	items, _ := List(labels[Anywhere]) // the API refuses a wrong list
+	return listedData(labels, Anywhere)
+}
+
+// DataShared is [DataAnywhere] for the data to which several tasks may write: that of [Shared], and that of [Anywhere].
+func DataShared(labels map[string]string) func(name string) bool {
+	isShared, isAnywhere := listedData(labels, Shared), listedData(labels, Anywhere)
+	return func(name string) bool { return isShared(name) || isAnywhere(name) }
+}
+
+func listedData(labels map[string]string, label string) func(name string) bool {
+	items, _ := List(labels[label]) // the API refuses a wrong list
 	stack := labels["com.docker.stack.namespace"]
 	return func(name string) bool {
 		return slices.ContainsFunc(items, func(item string) bool {
@@ -38,6 +48,13 @@ func AnonymousOf(labels map[string]string) (service, target string) {
 
 // AddAnywhere returns the label [Anywhere] as KEY=VALUE, with one more volume or path than it has in labels.
 func AddAnywhere(labels map[string]string, name string) string {
-	items, _ := List(labels[Anywhere]) // the API refuses a wrong list
-	return Anywhere + "=" + strings.Join(append(items, name), ",")
+	return withItem(labels, Anywhere, name)
+}
+
+// AddShared is [AddAnywhere] for [Shared].
+func AddShared(labels map[string]string, name string) string { return withItem(labels, Shared, name) }
+
+func withItem(labels map[string]string, label, name string) string {
+	items, _ := List(labels[label]) // the API refuses a wrong list
+	return label + "=" + strings.Join(append(items, name), ",")
 }

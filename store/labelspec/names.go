@@ -47,6 +47,9 @@ const (
 	// write to them.
 	// See: docs/local-volumes.md#data-that-needs-no-protection
 	Anywhere = "skep.data.anywhere"
+	// Shared lists the volumes and directories to which several tasks may write at a time.
+	// See: docs/local-volumes.md#changes-that-skep-refuses
+	Shared = "skep.data.shared"
 	// Rebalance is `true` to move tasks automatically so that they are spread evenly, or `false` to never rebalance them.
 	// See: docs/placement.md#rebalance
 	Rebalance = "skep.rebalance"

@@ -1,6 +1,8 @@
 package object
 
 import (
+	"slices"
+
 	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/swarm"
 )
@@ -31,4 +33,16 @@ func ScaledToZero(spec *swarm.ServiceSpec) bool {
 func HasOneTask(spec *swarm.ServiceSpec) bool {
 	r := spec.Mode.Replicated
 	return r != nil && (r.Replicas == nil || *r.Replicas <= 1)
+}
+
+// NeedsSeveralNodes reports whether the tasks of a service cannot all run on one node.
+func NeedsSeveralNodes(spec *swarm.ServiceSpec) bool {
+	r := spec.Mode.Replicated
+	if r == nil || HasOneTask(spec) {
+		return IsGlobal(spec.Mode)
+	}
+	p := spec.TaskTemplate.Placement
+	isLimited := p != nil && p.MaxReplicas > 0 && p.MaxReplicas < *r.Replicas
+	hasHostPort := slices.ContainsFunc(PortsOf(spec.EndpointSpec), func(port swarm.PortConfig) bool { return !InMesh(port) && port.PublishedPort != 0 })
+	return isLimited || hasHostPort
 }

@@ -111,7 +111,7 @@ func volumeObstacle(snap *store.Snapshot, svc *object.Service) string {
 		isOwn := u.Volume != nil && u.Volume.Labels[labelspec.Anonymous] != "" // the command gets another anonymous volume
 		if !u.Mount.ReadOnly && !isOwn && !shared(svc, u) {
 			return fmt.Sprintf("volume %s allows one writer, and the command would write to it at the same time as the running task: %s, or give the service the label %s if the programs can share their files",
-				u.Name, instead, labelspec.AddAnywhere(svc.Spec.Labels, u.Name))
+				u.Name, instead, labelspec.AddShared(svc.Spec.Labels, u.Name))
 		}
 	}
 	return ""
@@ -119,7 +119,7 @@ func volumeObstacle(snap *store.Snapshot, svc *object.Service) string {
 
 // shared prefers what the service's spec says, which a deploy writes into the volume's record.
 func shared(svc *object.Service, u volumes.Use) bool {
-	if partners, _ := volumes.PartnersOf(svc, u.Name); slices.Contains(partners, svc.Spec.Name) || labelspec.DataAnywhere(svc.Spec.Labels)(u.Name) {
+	if partners, _ := volumes.PartnersOf(svc, u.Name); slices.Contains(partners, svc.Spec.Name) || labelspec.DataShared(svc.Spec.Labels)(u.Name) {
 		return true
 	}
 	if volumes.OfDriver(u.Mount) {

@@ -118,7 +118,7 @@ func CheckWriters(v *object.Volume, claims []Claim) error {
 	for i, c := range claims {
 		spec := &c.Service.Spec
 		n := concurrent(c)
-		remedy := "mount it read-only, or give the service the label " + labelspec.AddAnywhere(spec.Labels, v.Name) + " if the programs can safely share their files"
+		remedy := "mount it read-only, or give the service the label " + labelspec.AddShared(spec.Labels, v.Name) + " if the programs can safely share their files"
 		switch {
 		case object.IsGlobal(spec.Mode):
 			return invalid("volume %s is on one node, so the global service %s cannot mount it: %s", v.Name, spec.Name, LocalRemedy)

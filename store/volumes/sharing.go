@@ -6,7 +6,7 @@ package volumes
 // A deploy allows the same without opening the volume to other services. It lists each service's fellow writers, its
 // partners, in a label, and this file infers the option shared from those labels. Without such a label, the
 // services of the volume's stack are partners. Only if a user sets shared explicitly, or lists the volume in
-// [labelspec.Anywhere], may any task write, including two tasks of one slot. A [Claim] is one service's mount of a volume.
+// [labelspec.Shared], may any task write, including two tasks of one slot. A [Claim] is one service's mount of a volume.
 
 import (
 	"maps"
@@ -55,19 +55,34 @@ func StopsFirst(s *store.Snapshot, svc *object.Service) string {
 // hasOneWriterInSlot reports whether svc writes to a volume, and no user has said that any task may. Inferred sharing
 // allows other services to write, but not the old and the new task of one slot.
 func hasOneWriterInSlot(svc *object.Service, use Use) bool {
-	if use.Volume == nil || use.Mount.ReadOnly || isAnywhere(svc, use.Name, use.Mount) {
+	if use.Volume == nil || use.Mount.ReadOnly || isListedShared(svc, use.Name, use.Mount) {
 		return false
 	}
 	return !OptionsOf(use.Volume).Shared || Inferred(use.Volume, svc, use.Mount)
 }
 
-func isAnywhere(svc *object.Service, name string, m *mount.Mount) bool {
-	lists := labelspec.DataAnywhere(svc.Spec.Labels)
-	return lists(name) || lists(m.Source) || m.Target != "" && name == object.AnonymousName(svc.Spec.Name, m.Target) && lists(m.Target)
+// isListedShared reports whether the labels of svc let any task write to a volume. An anonymous volume is never shared: each
+// replica has its own, so the only way out is to stop keeping it.
+func isListedShared(svc *object.Service, name string, m *mount.Mount) bool {
+	if name == object.AnonymousName(svc.Spec.Name, m.Target) && !BySlot(m) {
+		isAnywhere := labelspec.DataAnywhere(svc.Spec.Labels)
+		return isAnywhere(name) || isAnywhere(m.Target)
+	}
+	isShared := labelspec.DataShared(svc.Spec.Labels)
+	return isShared(name) || isShared(m.Source)
 }
 
-// SecondWriter returns a swarm volume to which the only task of old writes, and which next still mounts, or "". For an
-// anonymous volume it returns the path, unless it has no data.
+// AllowWriters tells a user how to let several tasks of svc write to a volume or directory.
+func AllowWriters(s *store.Snapshot, svc *object.Service, name string) string {
+	if v := Named(s, name); v != nil && v.Labels[labelspec.Anonymous] != "" {
+		_, target := labelspec.AnonymousOf(v.Labels)
+		return "give it the label " + labelspec.AddAnywhere(svc.Spec.Labels, target) + " if each task may start with an empty volume there"
+	}
+	return "give it the label " + labelspec.AddShared(svc.Spec.Labels, name) + " if its tasks can safely share their files"
+}
+
+// SecondWriter returns a swarm volume to which the only task of old writes, and which next still mounts, or "". An
+// anonymous volume without data does not count.
 func SecondWriter(s *store.Snapshot, old, next *object.Service) string {
 	before := UsesIn(s, old, 1)
 	for _, use := range UsesIn(s, next, 1) {
@@ -77,12 +92,8 @@ func SecondWriter(s *store.Snapshot, old, next *object.Service) string {
 		if !wroteBefore || hadReplicas || BySlot(use.Mount) || !hasOneWriterInSlot(next, use) {
 			continue
 		}
-		_, target := labelspec.AnonymousOf(use.Volume.Labels)
-		switch {
-		case target == "":
+		if use.Volume.Labels[labelspec.Anonymous] == "" || MayHaveData(use.Volume) {
 			return use.Name
-		case MayHaveData(use.Volume):
-			return target
 		}
 	}
 	return ""
@@ -118,27 +129,27 @@ func (d *declaration) share(e *Edit, c Claim) error {
 	isNewWriter := !slices.ContainsFunc(d.before[c.Name], writes)
 	others := slices.DeleteFunc(slices.Clone(d.others[c.Name]), func(o Claim) bool { return !writes(o) })
 	sharedByMount := !listed && optionsIn(c.Mount)["shared"] != ""
-	anywhere := isAnywhere(c.Service, c.Name, c.Mount)
-	saysShared := slices.Contains(partners, labelspec.Anybody) || sharedByMount || anywhere
+	byLabel := isListedShared(c.Service, c.Name, c.Mount)
+	saysShared := slices.Contains(partners, labelspec.Anybody) || sharedByMount || byLabel
 	for _, o := range others {
 		theirs, theyList := PartnersOf(o.Service, c.Name)
 		// The services of a file are updated one after the other, so it is enough that either lists the other.
 		weAllow := saysShared || slices.Contains(partners, o.Service.Spec.Name) || !listed && !theyList && inStackOf(e.New, c, o)
-		theyAllow := slices.Contains(theirs, c.Service.Spec.Name) || slices.Contains(theirs, labelspec.Anybody) || isAnywhere(o.Service, o.Name, o.Mount)
+		theyAllow := slices.Contains(theirs, c.Service.Spec.Name) || slices.Contains(theirs, labelspec.Anybody) || isListedShared(o.Service, o.Name, o.Mount)
 		usesPartners := listed || theyList || OptionsOf(e.New).Shared && Inferred(e.New, o.Service, o.Mount)
 		eitherAllows := weAllow || theyAllow
 		isExcluded := usesPartners && !eitherAllows
 		if isNewWriter && isExcluded {
 			return refuse("services %s and %s would both write to volume %s, and no Compose file mounts it in both: if %[2]s replaces %[1]s, remove %[1]s, as 'stack deploy --prune' does, "+
 				"or give %[2]s the label %[4]s if the programs can safely share their files",
-				o.Service.Spec.Name, c.Service.Spec.Name, c.Name, labelspec.AddAnywhere(c.Service.Spec.Labels, c.Name))
+				o.Service.Spec.Name, c.Service.Spec.Name, c.Name, labelspec.AddShared(c.Service.Spec.Labels, c.Name))
 		}
 	}
 	options := maps.Collect(maps.All(e.New.Options))
 	// A client that lists no partners sends the services of its file one by one, so the stack stands for the file.
 	hasFellow := slices.ContainsFunc(d.others[c.Name], func(o Claim) bool { return inStackOf(e.New, c, o) && (writes(o) || concurrent(c) > 1) })
 	switch {
-	case anywhere, listed && len(partners)+len(others) > 0, !listed && hasFellow && options["shared"] == "":
+	case byLabel, listed && len(partners)+len(others) > 0, !listed && hasFellow && options["shared"] == "":
 		options["shared"] = "true"
 	case listed:
 		delete(options, "shared")

@@ -35,7 +35,7 @@ func (r *run) showOldEntry(ctx context.Context, m *machine) {
 		lines = append(lines, fmt.Sprintf("The old node held %s %s. Lost if its disk is gone: %s", data.Type, data.Name, data.Lost))
 	}
 	if slices.ContainsFunc(loss.Data, func(d api.LostData) bool { return d.Type == "local volume" }) {
-		lines = append(lines, "Services that wait for a local volume will start, with an EMPTY volume if the old one is gone. To restore their data first, scale them to 0.")
+		lines = append(lines, "A task that needs a local volume keeps waiting, and 'skep status' shows how to start it without that data. Replicas start with an EMPTY volume.")
 	}
 	if err != nil {
 		lines = append(lines, "Cannot determine which data it held: "+remoteMessage(err))

@@ -25,7 +25,6 @@ import (
 	"skep/store/httproute"
 	"skep/store/labelspec"
 	"skep/store/object"
-	"skep/store/volumes"
 )
 
 // addServices plans the services, and checks each step as its request would be.
@@ -56,20 +55,20 @@ func (p *planner) addServices(ctx context.Context, want release.Wanted) (planned
 	return planned, nil
 }
 
-// checkRenamed refuses a new service that would write to a swarm volume together with one that the file no longer has, and
+// checkRenamed refuses a new service that would write to a volume together with one that the file no longer has, and
 // that keeps running. The services of a stack may share a volume, but these two are probably one database under two names.
 func (p *planner) checkRenamed(want release.Wanted) error {
 	for old := range p.state.Services.All() {
 		_, isPlanned := p.draft.Services[old.Spec.Name]
 		isInFile := slices.ContainsFunc(want.Services, func(s swarm.ServiceSpec) bool { return s.Name == old.Spec.Name })
 		isLeftOver := old.Spec.Labels[api.StackLabel] == p.name && !isPlanned && !isInFile && !slices.Contains(want.Inactive, old.Spec.Name)
-		if !isLeftOver || old.PendingDelete || object.ScaledToZero(&old.Spec) || object.IsJob(old.Spec.Mode) {
+		if !isLeftOver || old.PendingDelete || object.ScaledToZero(&old.Spec) || !object.HasOneTask(&old.Spec) {
 			continue
 		}
 		for _, spec := range want.Services {
-			if name := volumes.WrittenByBoth(p.state, old, pipeline.Drafted(nil, spec)); name != "" && p.existing(spec.Name) == nil {
-				return httpapi.Invalid("services %s and %s would both write to volume %s, and the file no longer has %[1]s: add --prune to remove it, "+
-					"or give %[2]s the label %[4]s if the programs can safely share their files", old.Spec.Name, spec.Name, name, labelspec.AddAnywhere(spec.Labels, name))
+			if name := homes.WrittenByBoth(p.state, old, pipeline.Drafted(nil, spec)); name != "" && p.existing(spec.Name) == nil {
+				return httpapi.Invalid("services %s and %s would both write to %s, and the file no longer has %[1]s: add --prune to remove it, "+
+					"or give %[2]s the label %[4]s if the programs can safely share their files", old.Spec.Name, spec.Name, labelspec.DescribeData(name), labelspec.AddShared(spec.Labels, name))
 			}
 		}
 	}

@@ -26,7 +26,7 @@ func CheckLabels(old *object.Service, spec swarm.ServiceSpec) error {
 		checkNames(onService, spec.Labels, old.Spec.Labels),
 		checkNames(onContainer, ContainerOf(spec).Labels, ContainerOf(old.Spec).Labels),
 		checkAddresses(old.Spec, spec),
-		checkAnywhere(old.Spec, spec),
+		checkDataLists(old.Spec, spec),
 		checkFolders(spec),
 		hostapi.CheckTmpfs(mountsOf(spec), mountsOf(old.Spec)),
 		checkHealth(old.Spec, spec),
@@ -40,10 +40,12 @@ func CheckLabels(old *object.Service, spec swarm.ServiceSpec) error {
 	return nil
 }
 
-func checkAnywhere(was, spec swarm.ServiceSpec) error {
-	value := spec.Labels[labelspec.Anywhere]
-	if _, err := labelspec.List(value); err != nil && value != was.Labels[labelspec.Anywhere] {
-		return fmt.Errorf("label %s is %w", labelspec.Anywhere, err)
+func checkDataLists(was, spec swarm.ServiceSpec) error {
+	for _, label := range []string{labelspec.Anywhere, labelspec.Shared} {
+		value := spec.Labels[label]
+		if _, err := labelspec.List(value); err != nil && value != was.Labels[label] {
+			return fmt.Errorf("label %s is %w", label, err)
+		}
 	}
 	return nil
 }

@@ -6,11 +6,15 @@ import (
 	"fmt"
 	"path"
 	"slices"
+	"strings"
+	"time"
 
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/mount"
+	"github.com/moby/moby/api/types/swarm"
 
 	"skep/admin/engine/pipeline"
+	"skep/store"
 	"skep/store/errkind"
 	"skep/store/homes"
 	"skep/store/labelspec"
@@ -21,13 +25,16 @@ import (
 // dataStep refuses a change that would start a task without its data, or give that data a second writer. Each refusal
 // names the label that allows the change.
 func dataStep() pipeline.Step {
-	return pipeline.Step{For: pipeline.Request | pipeline.Plan, Check: func(_ context.Context, c *pipeline.Change) error {
-		return cmp.Or(checkMountsKept(c), checkWriterAdded(c), checkDataReachable(c))
+	return pipeline.Step{For: pipeline.Request | pipeline.Plan | pipeline.Rollback, Check: func(_ context.Context, c *pipeline.Change) error {
+		if c.Is(pipeline.Rollback) {
+			return checkRollback(c)
+		}
+		return cmp.Or(checkMountsKept(c), checkWriterAdded(c), checkRenamed(c), checkDataReachable(c), checkCommonNode(c))
 	}}
 }
 
 func refuseUnlessAnywhere(c *pipeline.Change, data, format string, args ...any) error {
-	return errkind.Errorf(errdefs.ErrFailedPrecondition, "%s, or give the service the label %s", fmt.Sprintf(format, args...), labelspec.AddAnywhere(c.Spec.Labels, data))
+	return errkind.Errorf(errdefs.ErrFailedPrecondition, "%s, or give the service the label %s if its tasks may start without that data", fmt.Sprintf(format, args...), labelspec.AddAnywhere(c.Spec.Labels, data))
 }
 
 // checkMountsKept refuses a request that drops or replaces a mount with data. A deploy compares the mounts of its whole
@@ -50,6 +57,64 @@ func checkMountsKept(c *pipeline.Change) error {
 	return nil
 }
 
+// checkRollback refuses to take back a completed update that has added a mount with data. Any other rollback returns to data
+// that the service had before, or ends an update that has failed.
+func checkRollback(c *pipeline.Change) error {
+	if u := c.Old.UpdateStatus; u == nil || u.State != swarm.UpdateStateCompleted {
+		return nil
+	}
+	previous := volumes.AllMounts(c.State, c.Spec.Name, &c.Spec.TaskTemplate)
+	for _, m := range object.MountsOf(&c.Old.Spec.TaskTemplate) {
+		data := homes.DataOf(c.State, c.Old, m)
+		hasOther := slices.ContainsFunc(previous, func(o mount.Mount) bool { return path.Clean(o.Target) == path.Clean(m.Target) })
+		if data != "" && !hasOther && !labelspec.DataAnywhere(c.Old.Spec.Labels)(data) {
+			return errkind.Errorf(errdefs.ErrFailedPrecondition, "service %s has its data at %s in %s, which its previous spec does not mount: "+
+				"update the service instead, with the label %s if it should lose that mount",
+				c.Spec.Name, m.Target, labelspec.DescribeData(data), labelspec.AddAnywhere(c.Old.Spec.Labels, data))
+		}
+	}
+	return nil
+}
+
+// ranBeforeThisDeploy reports whether a task of svc has run for longer than Docker's client takes between two services.
+func ranBeforeThisDeploy(s *store.Snapshot, svc *object.Service) bool {
+	const pause = 2 * time.Second
+	for t := range s.Tasks.By(store.ByService, svc.ID) {
+		if t.RunningSince != 0 && time.Since(time.Unix(0, t.RunningSince)) > pause {
+			return !object.ScaledToZero(&svc.Spec)
+		}
+	}
+	return false
+}
+
+// checkRenamed refuses a new service of a stack that does the same as one from an earlier deploy, on the same volume. The
+// services of a stack may share a volume, but Docker's client does not say that the old one has left the file.
+func checkRenamed(c *pipeline.Change) error {
+	stack := c.Spec.Labels[volumes.StackLabel]
+	if c.Old != nil || !c.Is(pipeline.Request) || stack == "" || len(object.MountsOf(&c.Spec.TaskTemplate)) == 0 {
+		return nil
+	}
+	for old := range c.State.Services.All() {
+		isTwin := old.Spec.Labels[volumes.StackLabel] == stack && runsSameProgram(ContainerOf(old.Spec), ContainerOf(*c.Spec))
+		if !isTwin || !object.HasOneTask(&old.Spec) || !ranBeforeThisDeploy(c.State, old) {
+			continue
+		}
+		if data := homes.WrittenByBoth(c.State, old, pipeline.Drafted(nil, *c.Spec)); data != "" {
+			return errkind.Errorf(errdefs.ErrFailedPrecondition, "service %s would run the same program as %s on %s: deploy with --prune if it replaces that service, or %s",
+				c.Spec.Name, old.Spec.Name, labelspec.DescribeData(data), volumes.AllowWriters(c.State, pipeline.Drafted(nil, *c.Spec), data))
+		}
+	}
+	return nil
+}
+
+func runsSameProgram(a, b *swarm.ContainerSpec) bool {
+	tagOf := func(c *swarm.ContainerSpec) string {
+		tag, _, _ := strings.Cut(c.Image, "@")
+		return tag
+	}
+	return tagOf(a) == tagOf(b) && slices.Equal(a.Command, b.Command) && slices.Equal(a.Args, b.Args) && slices.Equal(a.Env, b.Env)
+}
+
 func isSameData(a, b mount.Mount) bool {
 	subpath := func(m mount.Mount) string { return cmp.Or(m.VolumeOptions, &mount.VolumeOptions{}).Subpath }
 	return path.Clean(a.Target) == path.Clean(b.Target) && path.Clean(a.Source) == path.Clean(b.Source) && subpath(a) == subpath(b)
@@ -64,14 +129,14 @@ func checkWriterAdded(c *pipeline.Change) error {
 	if data == "" {
 		return nil
 	}
-	return refuseUnlessAnywhere(c, data, "service %s has had a single task writing to %s, and most databases are corrupted by a second one: keep one replica",
-		c.Spec.Name, labelspec.DescribeData(data))
+	return errkind.Errorf(errdefs.ErrFailedPrecondition, "service %s has had a single task writing to %s, and most databases are corrupted by a second one: keep one replica, or %s",
+		c.Spec.Name, labelspec.DescribeData(data), volumes.AllowWriters(c.State, pipeline.Drafted(c.Old, *c.Spec), data))
 }
 
 func checkDataReachable(c *pipeline.Change) error {
 	tr, found := homes.Excluded(c.State, c.Old, *c.Spec)
 	if !found {
-		return checkCommonNode(c)
+		return nil
 	}
 	data, node := homes.Name(c.State, tr), volumes.NodeName(c.State, tr.Task.NodeID)
 	remedy := fmt.Sprintf("first run 'skep volume adopt %s --node %s', so that the volume moves with it", data, node)
@@ -82,7 +147,7 @@ func checkDataReachable(c *pipeline.Change) error {
 		c.Spec.Name, labelspec.DescribeData(data), node, remedy)
 }
 
-// checkCommonNode refuses a new service that can run on some node, but on none together with the other users of its swarm
+// checkCommonNode refuses a new service that can run on some node, but not on one together with the other users of its swarm
 // volume. In Docker each would have a volume of its own.
 func checkCommonNode(c *pipeline.Change) error {
 	svc := pipeline.Drafted(c.Old, *c.Spec)
@@ -95,6 +160,9 @@ func checkCommonNode(c *pipeline.Change) error {
 	for _, use := range volumes.UsesIn(c.State, svc, 1) {
 		if use.Volume == nil || volumes.OfDriver(use.Mount) || len(usage.Users(use.Volume)) == 0 || len(allowed) == 0 {
 			continue
+		}
+		if object.NeedsSeveralNodes(c.Spec) {
+			return errkind.Errorf(errdefs.ErrFailedPrecondition, "volume %s is on one node, and the tasks of service %s need several: %s", use.Name, c.Spec.Name, volumes.LocalRemedy)
 		}
 		if !slices.ContainsFunc(allowed, func(n *object.Node) bool { return usage.Unfit(use.Volume, n) == "" }) {
 			return errkind.Errorf(errdefs.ErrFailedPrecondition, "services %s and %s cannot run on the same node, so they cannot both mount volume %s: %s",

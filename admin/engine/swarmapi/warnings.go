@@ -64,8 +64,8 @@ func orderWarnings(s *store.Snapshot, svc *object.Service) warning.List {
 		return nil
 	}
 	return warning.List{warning.Once(warning.StopsFirst, svc.Spec.Name+" "+data,
-		"service %s is updated stop-first, because with start-first two of its tasks would write to %s: "+
-			"if they can share their files, give it the label %s", svc.Spec.Name, labelspec.DescribeData(data), labelspec.AddAnywhere(svc.Spec.Labels, data))}
+		"service %s is updated stop-first, because with start-first two of its tasks would write to %s: %s",
+		svc.Spec.Name, labelspec.DescribeData(data), volumes.AllowWriters(s, svc, data))}
 }
 
 // SpecWarnings returns the warnings that follow from a spec alone.

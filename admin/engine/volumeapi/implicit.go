@@ -190,6 +190,9 @@ func (in *implicit) write(tx *store.Tx) {
 	create := func(name string, labels map[string]string) {
 		e, err := volumes.Create(name, labels)
 		if err == nil && in.isUnused(s, name, claims[name]) && volumes.CheckRoom(s, created+1) == nil {
+			if slices.ContainsFunc(claims[name], func(o volumes.Claim) bool { return o.Service.ID != c.ID() && !o.Mount.ReadOnly }) {
+				e.New.Options = map[string]string{"shared": "true"}
+			}
 			tx.Create(e.New)
 			created++
 		}
@@ -234,15 +237,28 @@ func userLabels(m mount.Mount) map[string]string {
 	return labels
 }
 
-// isUnused reports whether no record, node or other service has a volume of a name.
+// isUnused reports whether no record, node or other service has a volume of a name. A service that will share it does not count.
 func (in *implicit) isUnused(s *store.Snapshot, name string, claims []volumes.Claim) bool {
 	for _, local := range in.local {
 		if _, has := local[name]; has {
 			return false
 		}
 	}
-	isOthers := slices.ContainsFunc(claims, func(c volumes.Claim) bool { return c.Service.ID != in.change.ID() })
+	isOthers := slices.ContainsFunc(claims, func(c volumes.Claim) bool { return c.Service.ID != in.change.ID() && !in.willShare(s, c) })
 	return !in.isUnsure && !isOthers && volumes.Named(s, name) == nil && checkUnused(s, name, claims) == nil
+}
+
+// willShare reports whether another service's claim could be on a swarm volume of this service. Docker's client creates the
+// services of a stack in any order, and the scheduler holds their first tasks back meanwhile.
+func (in *implicit) willShare(s *store.Snapshot, other volumes.Claim) bool {
+	own, theirs := in.change.Spec, &other.Service.Spec
+	stack := own.Labels[volumes.StackLabel]
+	isFellow := stack != "" && stack == theirs.Labels[volumes.StackLabel]
+	wantsLocal := object.NeedsSeveralNodes(theirs) || labelspec.DataAnywhere(theirs.Labels)(other.Name) || theirs.Labels[labelspec.PreDeploy] != ""
+	suitsBoth := func(n *object.Node) bool {
+		return object.NewPlacement(own.TaskTemplate.Placement).Allows(n) && object.NewPlacement(theirs.TaskTemplate.Placement).Allows(n)
+	}
+	return isFellow && !wantsLocal && slices.ContainsFunc(slices.Collect(s.Nodes.All()), suitsBoth)
 }
 
 // leadToLocal marks a node that has files in a local volume of the service, if the swarm does not know of them. Somebody

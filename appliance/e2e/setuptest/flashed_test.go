@@ -43,7 +43,7 @@ func TestFlashed_ThreeManagersSurviveAPowerCutAndADeadDisk(t *testing.T) {
 	if after := r.run(members); after != before {
 		t.Errorf("a second run changed %s to %s", before, after)
 	}
-	r.run("skep node update --label-add disk=ssd m1; skep service create -d --name db --constraint node.labels.disk==ssd --mount src=rows,dst=/rows skep/hello")
+	r.run("skep node update --label-add disk=ssd m1; skep service create -d --name db --constraint node.labels.disk==ssd --mount src=rows,dst=/rows,volume-driver=local skep/hello")
 	r.await("skep service ls", "1/1")
 
 	r.cutPower(managers)

@@ -43,7 +43,7 @@ func (w *walk) release() {
 	w.expect(`update +service shop_web`, w.onLaptop("stack diff"))
 	w.onLaptop("stack deploy")
 	w.awaitVersion(`new visit \d`)
-	w.expect(`\n3 .* uid 0 +succeeded +web`, w.onLaptop("stack history"))
+	w.expect(`\n2 .* uid 0 +succeeded +web`, w.onLaptop("stack history"))
 	w.onLaptop("stack rollback")
 	w.awaitVersion(` 200 visit \d`)
 	w.expect("^"+before+"$", w.skep(databaseTask))
@@ -57,9 +57,9 @@ func (w *walk) deployFromCI() {
 	w.Save("compose.yaml", strings.Replace(w.stack, "labels: {", "labels: {from: ci, ", 1))
 	folder := strings.TrimSpace(w.Laptop("tar -ch ./skep | gzip -1 >skep.tar.gz; pwd"))
 	variables := []string{"SKEP_URL=file://" + folder + "/skep.tar.gz", "SKEP_CONTEXT=" + secret, "GITHUB_SHA=5d1e07ac0123"}
-	w.expect(`Release 5 of shop has succeeded`, w.Laptop(w.Find(w.File(".github/workflows/deploy.yml"), `run: (.*)`), variables...))
+	w.expect(`Release 4 of shop has succeeded`, w.Laptop(w.Find(w.File(".github/workflows/deploy.yml"), `run: (.*)`), variables...))
 	w.expect(`No service changes`, w.Laptop(w.Find(w.File(".gitlab-ci.yml"), `script: (.*)`), variables...))
-	w.expect(`\n5 .* 5d1e07ac +shop:1@\w+ +ci +succeeded +web`, w.skep("stack history shop"))
+	w.expect(`\n4 .* 5d1e07ac +shop:1@\w+ +ci +succeeded +web`, w.skep("stack history shop"))
 	w.awaitVersion(` 200 visit \d`)
 }
 

@@ -144,8 +144,6 @@ func (w *walk) reboot() {
 	if docker := home.CLI(w.tb, w.Docker); !nodetest.Eventually(func() bool { return docker.Run("ps", "-q") == "" }) {
 		w.tb.Fatal("the maintenance does not stop the database")
 	}
-	w.await(pg, "has left "+home.Name, func(v api.Volume) bool { return v.Home != home.Name && v.Origin == "" })
-	w.db.query("SELECT 1")
 	home.PowerOff(w.tb)
 	w.manager.AwaitNamed(w.tb, home.Name)
 	home.Start(w.tb)
@@ -155,6 +153,9 @@ func (w *walk) reboot() {
 	w.Shell(w.manager, end+" || "+hasEnded)
 	w.Shell(w.manager, hasEnded)
 	w.db.verify(loss{})
+	if now := w.home(pg); now != home {
+		w.tb.Errorf("without failover, the maintenance of %s moved the volume to %s", home.Name, now.Name)
+	}
 	w.well()
 }
 
