@@ -106,7 +106,7 @@ func TestData_AnAnonymousVolumeOutlivesItsImageAndItsService(t *testing.T) {
 	db := func(image string) swarm.ServiceSpec { return withImage(withMounts("db", 1), image) }
 	w.put(db("db"), "")
 	w.settle("db_anon.rows.1", w.m.nodeID)
-	w.put(db("db2"), "")
+	warnsOf(t, w.update(db("db2")), "keeps its files at /rows")
 	w.wantUses("db", "db_anon.other.1", "db_anon.rows.1")
 
 	w.put(withServiceLabels(db("db2"), labelspec.Anywhere+"=/rows"), "")

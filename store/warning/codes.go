@@ -28,6 +28,7 @@ const (
 
 // The codes about data.
 const (
+	AnonymousVolumeHides   Code = "anonymous-volume-hides"
 	AnonymousVolumeLeft    Code = "anonymous-volume-left"
 	DataSharedWithReplicas Code = "data-shared-with-replicas"
 	DataSplit              Code = "data-split"

@@ -47,7 +47,8 @@ func (a *API) changeWarnings(ctx context.Context, c *pipeline.Change) warning.Li
 	if old == nil {
 		return slices.Concat(ofChange, ofSpec)
 	}
-	ofChange = slices.Concat(ofChange, dormantWarnings(old, spec), scheduleWarnings(old, spec), passwordWarnings(old, spec), anonymousWarnings(s, old, spec, running))
+	ofChange = slices.Concat(ofChange, dormantWarnings(old, spec), scheduleWarnings(old, spec), passwordWarnings(old, spec),
+		anonymousWarnings(s, old, spec, running), keptFilesWarnings(s, old, spec))
 	if !byRelease { // a release runs only the jobs that are due, in their order, and waits for the outcome
 		ofChange = slices.Concat(ofChange, rerunWarnings(old, spec), migrationWarnings(s, old, spec), healthWarnings(s, old, spec, running))
 	}

@@ -95,3 +95,19 @@ func anonymousWarnings(s *store.Snapshot, old *object.Service, spec swarm.Servic
 	}
 	return warnings
 }
+
+// keptFilesWarnings names the anonymous volumes that hide a new image's files. That is right for a database, but some images
+// have their code there.
+func keptFilesWarnings(s *store.Snapshot, old *object.Service, spec swarm.ServiceSpec) (warnings warning.List) {
+	if ContainerOf(old.Spec).Image == ContainerOf(spec).Image || !object.HasOneTask(&spec) {
+		return nil
+	}
+	for _, m := range volumes.AnonymousMounts(s, spec.Name, &spec.TaskTemplate) {
+		if volumes.MayHaveData(volumes.Named(s, m.Source)) && !labelspec.DataAnywhere(spec.Labels)(m.Target) {
+			warnings = append(warnings, warning.Once(warning.AnonymousVolumeHides, spec.Name+" "+m.Target,
+				"service %s keeps its files at %s, in volume %s: if it should get those of the new image instead, give it the label %s",
+				spec.Name, m.Target, m.Source, labelspec.AddAnywhere(spec.Labels, m.Target)))
+		}
+	}
+	return warnings
+}

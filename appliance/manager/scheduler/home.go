@@ -1,6 +1,7 @@
 package scheduler
 
 import (
+	"path"
 	"slices"
 	"time"
 
@@ -63,7 +64,7 @@ func (m *mirror) atHome(t *object.Task, d *demand, home homes.Trace, now time.Ti
 	wayOut := "; to start without that data, give the service the label " + labelspec.AddAnywhere(svc.Spec.Labels, home.Volume)
 	switch {
 	case n == nil && stays:
-		return nil, lasting("waiting for " + labelspec.DescribeData(name) + ", whose node is no longer in the swarm" + wayOut)
+		return nil, lasting("waiting for " + labelspec.DescribeData(name) + ", whose node is no longer in the swarm" + ifRejoined(name) + wayOut)
 	case n == nil:
 		return nil, wait{}
 	case stays && n.node.Spec.Labels[labelspec.MissingPrefix+name] != "":
@@ -79,6 +80,14 @@ func (m *mirror) atHome(t *object.Task, d *demand, home homes.Trace, now time.Ti
 		return nil, wait{}
 	}
 	return nil, why.forNode(n.node, labelspec.DescribeData(name))
+}
+
+// ifRejoined says how to find local data on a machine that has joined again, and so has another ID.
+func ifRejoined(name string) string {
+	if path.IsAbs(name) {
+		return "; if that machine has joined again, add a constraint for it together with the label below"
+	}
+	return "; if that machine has joined again, run 'skep volume adopt " + name + " --node NODE'"
 }
 
 func whyUnfit(s *store.Snapshot, d *demand, n *candidateNode) string {

@@ -27,6 +27,7 @@ func TestPlan_ATaskStaysWithItsVolume(t *testing.T) {
 	}
 	small := func(n *object.Node) { n.Description.Resources.NanoCPUs = 1 }
 	removed := func(n *object.Node) { n.ID = "n3" }
+	const adopt = "; if that machine has joined again, run 'skep volume adopt data-1 --node NODE'"
 	const wayOut = "; to start without that data, give the service the label skep.data.anywhere=data-{{.Task.Slot}}"
 	tests := []struct {
 		name         string
@@ -53,7 +54,7 @@ func TestPlan_ATaskStaysWithItsVolume(t *testing.T) {
 		{name: "drained", home: []change{availability("drain")}, want: "web-1 n2"},
 		{name: "too small", home: []change{small}, want: waits + "insufficient resources on 1 node" + wayOut},
 		{name: "excluded", home: []change{label("out", "yes")}, want: waits + "scheduling constraints not satisfied on 1 node" + wayOut},
-		{name: "removed", home: []change{removed}, want: "web-1: waiting for volume data-1, whose node is no longer in the swarm" + wayOut},
+		{name: "removed", home: []change{removed}, want: "web-1: waiting for volume data-1, whose node is no longer in the swarm" + adopt + wayOut},
 		{name: "not restored", home: []change{label(labelspec.MissingPrefix+"data-1", "web")}, want: waits + "the restore of the swarm has not brought it back"},
 		{name: "replicas, late", replicas: true, home: []change{late(time.Minute)}, want: waits + string(object.NodeLate)},
 		{name: "replicas, too late", replicas: true, home: []change{late(time.Hour)}, want: "web-1 n1"},
