@@ -59,7 +59,7 @@ func TestDebian_KeepsASiteThroughUpgradeRebootAndPoweroff(t *testing.T) {
 
 	// No constraint holds the task on the machine: its volume must.
 	cli.Run("node", "update", "--availability", "pause", "m1")
-	cli.Run("service", "create", "-d", "--name", "site", "--no-resolve-image", "--mount", "src=pages,dst=/site", "--stop-grace-period", "1m",
+	cli.Run("service", "create", "-d", "--name", "site", "--no-resolve-image", "--mount", "src=pages,dst=/site,volume-driver=local", "--stop-grace-period", "1m",
 		"--label", "skep.http.host=site.test", "--label", "skep.http.port=8080", "--label", "skep.http.tls=off", image, "sh", "-c", diary)
 	m.serves("start ")
 	cli.Run("node", "update", "--availability", "active", "m1")

@@ -29,7 +29,7 @@ func TestImage_RefusesABootThatWouldFail(t *testing.T) {
 	nodetest.BusyboxArchive(t, dir+"/busybox.tar")
 	m.once("busybox", o.skep("load", "-i", dir+"/busybox.tar"))
 	m.once("", o.skep("tag", "busybox", "127.0.0.1:1/db"))
-	m.once("", o.skep("service", "create", "-d", "--no-resolve-image", "--name", "db", "--stop-grace-period", "0s", "--mount", "src=rows,dst=/d",
+	m.once("", o.skep("service", "create", "-d", "--no-resolve-image", "--name", "db", "--stop-grace-period", "0s", "--mount", "src=rows,dst=/d,volume-driver=local",
 		"127.0.0.1:1/db", "sleep", "1d"))
 	m.until("", o.skep("exec", "db", "sh", "-c", "echo kept >/d/row"))
 	m.until("B +next +runs\n", o.skep("os", "status"))
