@@ -119,6 +119,15 @@ func TestData_AnAnonymousVolumeOutlivesItsImageAndItsService(t *testing.T) {
 	w.wantUses("db", "db_anon.rows.1")
 }
 
+func TestData_AnAnonymousVolumeIsKeptAgainAfterReplicas(t *testing.T) {
+	w := newDataSwarm(t)
+	w.put(withImage(withMounts("db", 1), "db"), "")
+	w.put(withImage(withMounts("db", 3), "db"), "")
+	w.wantUses("db")
+	w.put(withImage(withMounts("db", 1), "db"), "")
+	w.wantUses("db", "db_anon.rows.1")
+}
+
 func TestData_AnEmptyRecordNeverHidesAnAnonymousVolumeOfTheNode(t *testing.T) {
 	w := newDataSwarm(t)
 	w.put(withImage(withMounts("db", 1), "unknown"), "")
@@ -266,6 +275,8 @@ func TestData_TheServicesOfAStackShareAVolume(t *testing.T) {
 	w.put(pinned("s_there", "wrk1"), labelspec.Local+"=true")
 	spread := inStack("s_spread", 2)
 	spread.TaskTemplate.Placement = &swarm.Placement{MaxReplicas: 1}
+	w.put(spread, labelspec.Local+"=true")
+	spread.Name = "s_worker"
 	w.put(spread, labelspec.Local+"=true")
 
 	// The order of creation does not matter while no task has a node.

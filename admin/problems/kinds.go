@@ -138,6 +138,7 @@ const (
 	SiteUnrenewed   Kind = "site-certificate-unrenewed"
 
 	// Local volumes and bind mounts.
+	DataAway            Kind = "local-data-away"
 	TaskStays           Kind = "task-stays"
 	VolumeLeftBehind    Kind = "volume-left-behind"
 	DirectoryLeftBehind Kind = "directory-left-behind"

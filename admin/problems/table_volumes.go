@@ -15,6 +15,11 @@ var volumeGroups = []group{
 			Meaning:  "A task stays on the node that has its local volume or directory. If you switch that node off, the service waits for it.",
 		},
 		{
+			Kind: DataAway, Severity: Warning, Subject: OfService,
+			Sentence: "service {} waits for %s, which is down, and has its %s",
+			Meaning:  "The node with a task's local volume or directory is down, and the task does not start elsewhere without it.",
+		},
+		{
 			Kind: VolumeLeftBehind, Severity: Warning, Subject: OfService,
 			Sentence: "service {}: volume %s was left behind on %s; %s now runs on %s with another volume of that name",
 			Meaning:  "A replica has moved to another node, and the data of its local volume has stayed on the old node.",

@@ -147,11 +147,12 @@ func checkDataReachable(c *pipeline.Change) error {
 		c.Spec.Name, labelspec.DescribeData(data), node, remedy)
 }
 
-// checkCommonNode refuses a new service that can run on some node, but not on one together with the other users of its swarm
-// volume. In Docker each would have a volume of its own.
+// checkCommonNode refuses a service that is new or begins to need several nodes, if its tasks cannot be on one node with
+// the other users of its swarm volume. In Docker each would have a volume of its own.
 func checkCommonNode(c *pipeline.Change) error {
 	svc := pipeline.Drafted(c.Old, *c.Spec)
-	if c.Old != nil || !c.Is(pipeline.Request) || !volumes.Concerns(c.State, svc) {
+	spreads := c.Old != nil && !object.NeedsSeveralNodes(&c.Old.Spec) && object.NeedsSeveralNodes(c.Spec)
+	if isNew := c.Old == nil || spreads; !isNew || !c.Is(pipeline.Request) || !volumes.Concerns(c.State, svc) {
 		return nil
 	}
 	placement := object.NewPlacement(c.Spec.TaskTemplate.Placement)

@@ -62,8 +62,8 @@ type implicit struct {
 	change *pipeline.Change
 	// named are the mounts of volumes that the service is about to use for the first time.
 	named []mount.Mount
-	// anonymous are the paths of such anonymous volumes. returning are those that [labelspec.Anywhere] no longer lists:
-	// they get their volume back if they had one.
+	// anonymous are the paths of such anonymous volumes. returning are those that [labelspec.Anywhere] no longer lists,
+	// or whose service is back to one task: they get their volume back if they had one.
 	anonymous, returning []string
 	// isImageKnown is set if anonymous has all paths that the image of a new service declares.
 	isImageKnown bool
@@ -129,6 +129,10 @@ func (in *implicit) findAnonymous(ctx context.Context, declared func(context.Con
 	if c.Old == nil {
 		in.anonymous, in.isImageKnown = targetsOf(c.Spec, true)
 		return
+	}
+	if !object.HasOneTask(&c.Old.Spec) { // the task that remains may still have the volume from before the replicas
+		targets, _ := targetsOf(c.Spec, true)
+		in.returning = append(in.returning, targets...)
 	}
 	if !c.Is(pipeline.NewSpec) || !changesImageOrMounts(&c.Old.Spec, c.Spec) {
 		return

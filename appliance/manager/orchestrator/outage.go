@@ -60,7 +60,8 @@ func fellSilent(n *object.Node) bool {
 // boundToNode reports whether a replacement of the task would have to wait for the task's node. When a volume gets
 // another home, [round.displace] stops its tasks.
 func (r *round) boundToNode(t *object.Task) bool {
-	if object.IsGlobal(r.svc.Spec.Mode) || volumes.AtHome(r.snap, t) || homes.Stays(r.snap, t) != "" {
+	needsVolumes := volumes.AtHome(r.snap, t) && len(volumes.UsesOf(r.snap, t)) > 0 // a user may have given up an anonymous one
+	if object.IsGlobal(r.svc.Spec.Mode) || needsVolumes || homes.Stays(r.snap, t) != "" {
 		return true
 	}
 	for n := range r.snap.Nodes.All() {
