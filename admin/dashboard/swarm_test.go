@@ -19,6 +19,8 @@ type realSwarm struct {
 	*nodetest.Swarm
 	docker *nodetest.CLI
 	skep   *nodetest.CLI
+	// target is a directory for backups. It outlasts the nodes, which write to it until they stop.
+	target string
 }
 
 // TestSwarm uses every view and action on real nodes, through skep dashboard.
@@ -28,7 +30,8 @@ func TestSwarm(t *testing.T) {
 	needs.Root(t)
 	needs.Program(t, "chromium")
 	skep := nodetest.Binary(t)
-	s := realSwarm{Swarm: nodetest.NewSwarm(t, skep, strings.TrimSpace(string(must(exec.Command("../../packaging/scripts/docker-cli").Output()))))}
+	target := t.TempDir()
+	s := realSwarm{target: target, Swarm: nodetest.NewSwarm(t, skep, strings.TrimSpace(string(must(exec.Command("../../packaging/scripts/docker-cli").Output()))))}
 	s.Form(t, "m1", "w1", "w2")
 	s.docker = s.Node(t, "m1").CLI(t, s.Docker)
 	s.docker.LoadBusybox()

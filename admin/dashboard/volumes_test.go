@@ -49,7 +49,7 @@ func TestPage_ShowsVolumes(t *testing.T) {
 
 // volumeActions backs a volume up, moves it, and gets a deleted file back.
 func (s realSwarm) volumeActions(b *browser) {
-	s.docker.Pipe(strings.NewReader("RESTIC_PASSWORD='correct horse battery'\nRESTIC_REPOSITORY="+b.TempDir()), "secret", "create", "offsite", "-")
+	s.docker.Pipe(strings.NewReader("RESTIC_PASSWORD='correct horse battery'\nRESTIC_REPOSITORY="+s.target), "secret", "create", "offsite", "-")
 	s.docker.Run("volume", "create", "-d", "skep", "-o", "backup=offsite", "rows")
 	s.docker.Run("service", "create", "-d", "--name", "db", "--stop-grace-period", "0s", "--constraint", "node.role==worker", "--mount", "src=rows,dst=/d",
 		"busybox", "sh", "-c", "ls /d; echo 1 >>/d/kept; echo started; exec sleep 1000")
