@@ -115,9 +115,9 @@ func (in *implicit) findAnonymous(ctx context.Context, declared func(context.Con
 		auth = cmp.Or(auth, c.Old.Auth)
 		in.returning, _ = labelspec.List(c.Old.Spec.Labels[labelspec.Anywhere]) // the API has checked it
 	}
-	targetsOf := func(spec *swarm.ServiceSpec, withImage bool) (targets []string, isKnown bool) {
+	targetsOf := func(spec *swarm.ServiceSpec) (targets []string, isKnown bool) {
 		var paths []string
-		if container := spec.TaskTemplate.ContainerSpec; withImage && declared != nil && container != nil {
+		if container := spec.TaskTemplate.ContainerSpec; declared != nil && container != nil {
 			ctx, cancel := context.WithTimeout(ctx, declaredTimeout)
 			defer cancel()
 			var err error
@@ -127,22 +127,22 @@ func (in *implicit) findAnonymous(ctx context.Context, declared func(context.Con
 		return anonymousTargets(spec, paths), isKnown
 	}
 	if c.Old == nil {
-		in.anonymous, in.isImageKnown = targetsOf(c.Spec, true)
+		in.anonymous, in.isImageKnown = targetsOf(c.Spec)
 		return
 	}
 	if !object.HasOneTask(&c.Old.Spec) { // the task that remains may still have the volume from before the replicas
-		targets, _ := targetsOf(c.Spec, true)
+		targets, _ := targetsOf(c.Spec)
 		in.returning = append(in.returning, targets...)
 	}
 	if !c.Is(pipeline.NewSpec) || !changesImageOrMounts(&c.Old.Spec, c.Spec) {
 		return
 	}
-	targets, _ := targetsOf(c.Spec, true)
+	targets, _ := targetsOf(c.Spec)
 	if len(targets) == 0 {
 		return
 	}
 	// The present task may have data in an anonymous volume of its node, which an empty swarm volume would hide.
-	had, isKnown := targetsOf(&c.Old.Spec, true)
+	had, isKnown := targetsOf(&c.Old.Spec)
 	if isKnown || !homes.HasRun(c.State, c.Old) {
 		in.anonymous = slices.DeleteFunc(targets, func(target string) bool { return slices.Contains(had, target) && homes.HasRun(c.State, c.Old) })
 	}
