@@ -52,12 +52,20 @@ func choosesOtherCopy(s *store.Snapshot, svc *object.Service, tr Trace) bool {
 
 // Stays returns the name of the local data without which the successor of a task would not start, or "".
 func Stays(s *store.Snapshot, t *object.Task) string {
-	for _, volume := range VolumesOf(s, t) {
-		if tr := (Trace{t, volume}); Awaited(s, tr) {
-			return Name(s, tr)
-		}
+	if tr, found := AwaitedTrace(s, t); found {
+		return Name(s, tr)
 	}
 	return ""
+}
+
+// AwaitedTrace returns the trace of the data that [Stays] names.
+func AwaitedTrace(s *store.Snapshot, t *object.Task) (_ Trace, found bool) {
+	for _, volume := range VolumesOf(s, t) {
+		if tr := (Trace{t, volume}); Awaited(s, tr) {
+			return tr, true
+		}
+	}
+	return Trace{}, false
 }
 
 // Excluded returns a trace of local data on a node that the placement of old allows, and that of spec does not. old is

@@ -1,6 +1,7 @@
 package labelspec
 
 import (
+	"encoding/json"
 	"path"
 	"slices"
 	"strings"
@@ -56,5 +57,10 @@ func AddShared(labels map[string]string, name string) string { return withItem(l
 
 func withItem(labels map[string]string, label, name string) string {
 	items, _ := List(labels[label]) // the API refuses a wrong list
-	return label + "=" + strings.Join(append(items, name), ",")
+	items = append(items, name)
+	if hasComma := strings.Contains(strings.Join(items, ""), ","); hasComma {
+		array, _ := json.Marshal(items) // strings always encode
+		return label + "=" + string(array)
+	}
+	return label + "=" + strings.Join(items, ",")
 }

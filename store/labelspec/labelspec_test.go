@@ -94,3 +94,15 @@ func TestBindings(t *testing.T) {
 		}
 	}
 }
+
+func TestAddAnywhere_ListsTheOldAndTheNewItems(t *testing.T) {
+	labels := map[string]string{}
+	items := []string{"pg", "/srv/a,b", "/srv/c&d"}
+	for i, item := range items {
+		key, value, _ := strings.Cut(labelspec.AddAnywhere(labels, item), "=")
+		labels[key] = value
+		if got, err := labelspec.List(value); err != nil || !reflect.DeepEqual(got, items[:i+1]) {
+			t.Fatalf("%s has %q, %v", value, got, err)
+		}
+	}
+}

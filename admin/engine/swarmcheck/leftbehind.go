@@ -87,7 +87,7 @@ func leftVolumes(f problems.Facts, left []object.LeftVolume) (all []problems.Pro
 			p.Hint = giveUp
 		}
 		if kind == problems.DirectoryLeftBehind {
-			p = p.WithDetails(fmt.Sprintf("if all nodes have the same files there, as with NFS: skep service update --label-add %s %s", api.ShellWord(labelspec.Anywhere+"="+v.Name), svc.Spec.Name))
+			p = p.WithDetails(fmt.Sprintf("if all nodes have the same files there, as with NFS: skep service update --label-add %s %s", api.ShellWord(labelspec.AddAnywhere(svc.Spec.Labels, v.Name)), svc.Spec.Name))
 		}
 		all = append(all, p)
 	}

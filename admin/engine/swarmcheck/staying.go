@@ -26,45 +26,60 @@ func staying(f problems.Facts, s *store.Snapshot) (all []problems.Problem) {
 			if !runs || homes.Restarting(n) {
 				continue
 			}
-			if n.Status.State == swarm.NodeStateDown {
-				if data := homes.Stays(s, t); data != "" {
-					all = append(all, awaitsNode(svc, n, data))
-				}
+			isDown := n.Status.State == swarm.NodeStateDown
+			if mayStay := !isDown && !isDrained(n) && len(excluding(&svc.Service, n.Node)) == 0; mayStay {
 				continue
 			}
-			why := "does not meet its constraints"
-			if n.Spec.Availability == swarm.NodeAvailabilityDrain {
-				why = "is drained"
-			} else if len(excluding(&svc.Service, n.Node)) == 0 {
+			tr, found := homes.AwaitedTrace(s, t)
+			if !found {
 				continue
 			}
-			if data := homes.Stays(s, t); data != "" {
-				all = append(all, stays(f, svc, n, why, data))
+			// The label lists a template as the spec has it.
+			held := heldTask{service: svc.Spec.Name, node: n, data: homes.Name(s, tr), label: api.ShellWord(labelspec.AddAnywhere(svc.Spec.Labels, tr.Volume))}
+			if isDown {
+				all = append(all, held.awaitsNode())
+			} else {
+				all = append(all, held.stays(f))
 			}
 		}
 	}
 	return all
 }
 
+func isDrained(n *object.Node) bool { return n.Spec.Availability == swarm.NodeAvailabilityDrain }
+
+// heldTask is a task that its local data holds on a node.
+type heldTask struct {
+	service string
+	node    *object.Node
+	// data is the volume's name or the directory, and label the quoted label that releases the task from it.
+	data, label string
+}
+
 // awaitsNode is for the minutes in which the swarm keeps a task on a silent node. Afterwards its successor says what it waits for.
-func awaitsNode(svc *object.Service, n *object.Node, data string) problems.Problem {
-	name := problems.NodeName(n.Node)
-	return problems.New(problems.DataAway, svc.Spec.Name, name, labelspec.DescribeData(data)).WithPart(data + " on " + name).
-		WithDetails("to let the task start elsewhere without that data: " + startWithout(svc, data)).
+func (h heldTask) awaitsNode() problems.Problem {
+	name := problems.NodeName(h.node.Node)
+	return problems.New(problems.DataAway, h.service, name, labelspec.DescribeData(h.data)).WithPart(h.data + " on " + name).
+		WithDetails("to let the task start elsewhere without that data: " + h.release()).
 		WithHint("on " + name + ": systemctl start skep  # or switch the machine on")
 }
 
-func startWithout(svc *object.Service, data string) string {
-	return fmt.Sprintf("skep service update --label-add %s %s", api.ShellWord(labelspec.AddAnywhere(svc.Spec.Labels, data)), svc.Spec.Name)
+func (h heldTask) release() string {
+	return fmt.Sprintf("skep service update --label-add %s %s", h.label, h.service)
 }
 
-func stays(f problems.Facts, svc *object.Service, n *object.Node, why, data string) problems.Problem {
-	name := problems.NodeName(n.Node)
-	p := problems.New(problems.TaskStays, svc.Spec.Name, name, why, labelspec.DescribeData(data)).WithPart(data + " on " + name)
-	without := startWithout(svc, data)
-	if path.IsAbs(data) {
-		return p.WithDetails("first copy the directory to the other nodes, unless they have the same files there, as with NFS").WithHint(without)
+func (h heldTask) stays(f problems.Facts) problems.Problem {
+	name, argument := problems.NodeName(h.node.Node), problems.NodeArgument(f, h.node.Node)
+	why, keep := "does not meet its constraints", "skep node inspect --pretty "+argument+"  # shows what the constraints test"
+	if isDrained(h.node) {
+		why, keep = "is drained", "skep node update --availability pause "+argument+"  # keeps the task there, and adds no others"
 	}
-	return p.WithDetails("to let the task start elsewhere without that data: " + without).
-		WithHint(fmt.Sprintf("skep volume adopt %s --node %s  # the volume then moves with its task", data, problems.NodeArgument(f, n.Node)))
+	p := problems.New(problems.TaskStays, h.service, name, why, labelspec.DescribeData(h.data)).WithPart(h.data + " on " + name)
+	if path.IsAbs(h.data) {
+		// Skep cannot move a directory, and a pasted hint must not start the task without it.
+		return p.WithDetails("to move the task, scale it to 0, copy the directory to the other nodes unless they have it, as with NFS, and run: " + h.release()).
+			WithHint(keep)
+	}
+	return p.WithDetails("to let the task start elsewhere without that data: " + h.release()).
+		WithHint(fmt.Sprintf("skep volume adopt %s --node %s  # the volume then moves with its task", h.data, argument))
 }

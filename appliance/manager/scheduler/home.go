@@ -85,7 +85,7 @@ func (m *mirror) atHome(t *object.Task, d *demand, home homes.Trace, now time.Ti
 // ifRejoined says how to find local data on a machine that has joined again, and so has another ID.
 func ifRejoined(name string) string {
 	if path.IsAbs(name) {
-		return "; if that machine has joined again, add a constraint for it together with the label below"
+		return "; if that machine has joined again, add a constraint for it and the following label"
 	}
 	return "; if that machine has joined again, run 'skep volume adopt " + name + " --node NODE'"
 }
