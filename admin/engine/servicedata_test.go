@@ -303,6 +303,26 @@ func TestData_DockersClientCannotAddTheSameProgramUnderAnotherName(t *testing.T)
 	})
 	w.put(inStack("s_postgres"), "--prune")
 	w.put(inStack("s_worker", "work"), "")
+	w.put(withImage(inStack("s_newer"), db.Spec.TaskTemplate.ContainerSpec.Image+":2"), "--prune")
+}
+
+func TestData_ARenamedDatabaseIsRecognisedWithOtherVariables(t *testing.T) {
+	for image, refusal := range map[string]string{"db": "--prune", "app": ""} {
+		w := newDataSwarm(t)
+		inStack := func(name, variable string) swarm.ServiceSpec {
+			m := named("s_pg")
+			m.VolumeOptions = &mount.VolumeOptions{Labels: map[string]string{api.StackLabel: "s"}}
+			spec := withImage(withServiceLabels(withMounts(name, 1, m), api.StackLabel+"=s"), image)
+			spec.TaskTemplate.ContainerSpec.Env = []string{variable}
+			return spec
+		}
+		w.put(inStack("s_old", "ROLE=web"), "")
+		old := w.stored("s_old")
+		w.m.store.Write(t, func(tx *store.Tx) {
+			tx.Create(&object.Task{ID: "t", ServiceID: old.ID, SpecVersion: old.SpecVersion, Slot: 1, NodeID: w.m.nodeID, RunningSince: 1})
+		})
+		w.put(inStack("s_new", "ROLE=worker"), refusal)
+	}
 }
 
 func TestData_ARollbackKeepsAMountThatHasData(t *testing.T) {

@@ -77,10 +77,6 @@ func draftOf(s *store.Snapshot, spec swarm.ServiceSpec) *object.Service {
 	return &draft
 }
 
-func draftWith(spec swarm.ServiceSpec) *object.Service {
-	return &object.Service{Service: swarm.Service{Spec: spec}}
-}
-
 // homesOf returns where the data of a draft is: for each slot and volume, the last task that used it ([Trace]).
 func homesOf(s *store.Snapshot, svc *object.Service) (latest []Trace) {
 	volumes := followed(svc, &svc.Spec.TaskTemplate)

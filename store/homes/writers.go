@@ -34,9 +34,9 @@ func SecondWriter(s *store.Snapshot, old, next *object.Service) string {
 	if !scalesUp || hadReplicas(s, old) || !HasRun(s, old) {
 		return ""
 	}
-	isShared := labelspec.DataShared(next.Spec.Labels)
+	isShared, stillWritten := labelspec.DataShared(next.Spec.Labels), written(next)
 	for _, name := range unguarded(s, old) {
-		if slices.Contains(written(next), name) && !bySlot(name) && !isShared(name) {
+		if slices.Contains(stillWritten, name) && !bySlot(name) && !isShared(name) {
 			return name
 		}
 	}
@@ -45,8 +45,9 @@ func SecondWriter(s *store.Snapshot, old, next *object.Service) string {
 
 // WrittenByBoth returns a volume or directory to which two services write, although no user has said that any task may, or "".
 func WrittenByBoth(s *store.Snapshot, a, b *object.Service) string {
+	others := unshared(s, b)
 	for _, name := range unshared(s, a) {
-		if slices.Contains(unshared(s, b), name) && !strings.Contains(name, "{{") {
+		if slices.Contains(others, name) && !strings.Contains(name, "{{") {
 			return name
 		}
 	}
@@ -66,7 +67,7 @@ func HasRun(s *store.Snapshot, svc *object.Service) bool {
 
 // hadReplicas reports whether a service has had several tasks. The reaper keeps the last task of each slot with local data.
 func hadReplicas(s *store.Snapshot, svc *object.Service) bool {
-	if before := svc.PreviousSpec; before != nil && !single(draftWith(*before)) {
+	if before := svc.PreviousSpec; before != nil && !object.HasOneTask(before) {
 		return true
 	}
 	for t := range s.Tasks.By(store.ByService, svc.ID) {

@@ -6,15 +6,12 @@ import (
 	"fmt"
 	"path"
 	"slices"
-	"strings"
-	"time"
 
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/admin/engine/pipeline"
-	"skep/store"
 	"skep/store/errkind"
 	"skep/store/homes"
 	"skep/store/labelspec"
@@ -24,12 +21,12 @@ import (
 
 // dataStep refuses a change that would start a task without its data, or give that data a second writer. Each refusal
 // names the label that allows the change.
-func dataStep() pipeline.Step {
-	return pipeline.Step{For: pipeline.Request | pipeline.Plan | pipeline.Rollback, Check: func(_ context.Context, c *pipeline.Change) error {
+func (a *API) dataStep() pipeline.Step {
+	return pipeline.Step{For: pipeline.Request | pipeline.Plan | pipeline.Rollback, Check: func(ctx context.Context, c *pipeline.Change) error {
 		if c.Is(pipeline.Rollback) {
 			return checkRollback(c)
 		}
-		return cmp.Or(checkMountsKept(c), checkWriterAdded(c), checkRenamed(c), checkDataReachable(c), checkCommonNode(c))
+		return cmp.Or(checkMountsKept(c), checkWriterAdded(c), a.checkRenamed(ctx, c), checkDataReachable(c), checkCommonNode(c))
 	}}
 }
 
@@ -74,45 +71,6 @@ func checkRollback(c *pipeline.Change) error {
 		}
 	}
 	return nil
-}
-
-// ranBeforeThisDeploy reports whether a task of svc has run for longer than Docker's client takes between two services.
-func ranBeforeThisDeploy(s *store.Snapshot, svc *object.Service) bool {
-	const pause = 2 * time.Second
-	for t := range s.Tasks.By(store.ByService, svc.ID) {
-		if t.RunningSince != 0 && time.Since(time.Unix(0, t.RunningSince)) > pause {
-			return !object.ScaledToZero(&svc.Spec)
-		}
-	}
-	return false
-}
-
-// checkRenamed refuses a new service of a stack that does the same as one from an earlier deploy, on the same volume. The
-// services of a stack may share a volume, but Docker's client does not say that the old one has left the file.
-func checkRenamed(c *pipeline.Change) error {
-	stack := c.Spec.Labels[volumes.StackLabel]
-	if c.Old != nil || !c.Is(pipeline.Request) || stack == "" || len(object.MountsOf(&c.Spec.TaskTemplate)) == 0 {
-		return nil
-	}
-	for old := range c.State.Services.All() {
-		isTwin := old.Spec.Labels[volumes.StackLabel] == stack && runsSameProgram(ContainerOf(old.Spec), ContainerOf(*c.Spec))
-		if !isTwin || !object.HasOneTask(&old.Spec) || !ranBeforeThisDeploy(c.State, old) {
-			continue
-		}
-		if data := homes.WrittenByBoth(c.State, old, pipeline.Drafted(nil, *c.Spec)); data != "" {
-			return errkind.Errorf(errdefs.ErrFailedPrecondition, "service %s would run the same program as %s on %s: deploy with --prune if it replaces that service, or %s",
-				c.Spec.Name, old.Spec.Name, labelspec.DescribeData(data), volumes.AllowWriters(c.State, pipeline.Drafted(nil, *c.Spec), data))
-		}
-	}
-	return nil
-}
-
-func runsSameProgram(a, b *swarm.ContainerSpec) bool {
-	tagOf := func(c *swarm.ContainerSpec) string {
-		tag, _, _ := strings.Cut(c.Image, "@")
-		return tag
-	}
-	return tagOf(a) == tagOf(b) && slices.Equal(a.Command, b.Command) && slices.Equal(a.Args, b.Args) && slices.Equal(a.Env, b.Env)
 }
 
 func isSameData(a, b mount.Mount) bool {

@@ -24,5 +24,5 @@ func (a *API) Pipeline() pipeline.Pipeline {
 	}
 	// The features add their steps in appliance/features. The image is the last of the checks, because it may wait
 	// for a registry.
-	return slices.Concat(core, a.Added, pipeline.Pipeline{dataStep(), a.imageStep(), a.warningsStep()})
+	return slices.Concat(core, a.Added, pipeline.Pipeline{a.dataStep(), a.imageStep(), a.warningsStep()})
 }
