@@ -2,6 +2,7 @@ package appliance
 
 import (
 	"context"
+	"errors"
 
 	"skep/admin"
 	"skep/admin/engine"
@@ -13,6 +14,7 @@ import (
 	"skep/appliance/volumehost"
 	"skep/exec/containers/fileaccess"
 	"skep/pki/seal"
+	"skep/store/homes"
 )
 
 // newAPI connects the handlers of Docker's API to the parts of the node. Package admin may not import exec or net, so
@@ -118,7 +120,10 @@ func (n *node) openAPI(ctx context.Context) (err error) {
 // checkDeparture is [engine.Config.CheckDeparture]. The volumes of another node are checked with its removal.
 func (n *node) checkDeparture(ctx context.Context, id string) error {
 	if id == "" {
-		if err := volumehost.CheckDeparture(n.workloads.Volumes.Held(), n.machine.Host.Name()); err != nil {
+		name := n.machine.Host.Name()
+		ofSwarm := volumehost.CheckDeparture(n.workloads.Volumes.Held(), name)
+		local := homes.CheckDeparture(name, n.workloads.Maintenance.OnlyCopies(ctx))
+		if err := errors.Join(ofSwarm, local); err != nil {
 			return err
 		}
 	}

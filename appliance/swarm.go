@@ -127,10 +127,11 @@ func (e executor) Controller(a *object.Assignment) (agent.Controller, error) {
 // membership's own. They are on the control port, which is for requests between nodes.
 func (n *node) controlRoutes() []control.Route {
 	return slices.Concat(n.diagnosis.Reports.Routes(), n.images.ControlRoutes(), n.added.ControlRoutes, []control.Route{
-		status.RouteClock(),                     // this manager's time, to detect clock skew
-		n.admission.UsersRoute(),                // which users a node should admit
-		n.workloads.Maintenance.Route(),         // a node's drain before a reboot, and its end
-		n.workloads.Maintenance.HandOverRoute(), // which volumes a node must hand over before it shuts down
+		status.RouteClock(),                      // this manager's time, to detect clock skew
+		n.admission.UsersRoute(),                 // which users a node should admit
+		n.workloads.Maintenance.Route(),          // a node's drain before a reboot, and its end
+		n.workloads.Maintenance.HandOverRoute(),  // which volumes a node must hand over before it shuts down
+		n.workloads.Maintenance.DepartureRoute(), // which local data would be lost if a node left
 	})
 }
 

@@ -2,6 +2,7 @@ package volumeapi
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"strings"
 	"time"
@@ -10,6 +11,7 @@ import (
 
 	"skep/store"
 	"skep/store/errkind"
+	"skep/store/homes"
 	"skep/store/object"
 	"skep/store/volumes"
 )
@@ -65,8 +67,13 @@ func (m Merged) awaitRemoval(ctx context.Context, id string) error {
 	return conflict("volume %s is not removed yet: it will be removed once %s has deleted its data", v.Name, volumes.NodeName(s, v.Home))
 }
 
-// CheckNodeRemoval refuses to remove a node that is the home of volumes, or has the last copy of some.
+// CheckNodeRemoval refuses to remove a node with data that services need, in swarm volumes or in local ones.
 func CheckNodeRemoval(s *store.Snapshot, n *object.Node) error {
+	return errors.Join(checkSwarmVolumesOn(s, n), homes.CheckDeparture(volumes.NodeName(s, n.ID), homes.OnlyOn(s, n.ID)))
+}
+
+// checkSwarmVolumesOn refuses to remove a node that is the home of volumes, or has the last copy of some.
+func checkSwarmVolumesOn(s *store.Snapshot, n *object.Node) error {
 	node := volumes.NodeName(s, n.ID)
 	if names := volumes.HomedOn(s, n.ID); len(names) > 0 {
 		return errkind.Errorf(errdefs.ErrFailedPrecondition,
