@@ -97,18 +97,21 @@ func loseOneOfAGroup(t *testing.T, logGoesFirst bool) {
 func TestList_AHomeIsVacantUntilItsFirstFile(t *testing.T) {
 	c, a, _ := pair(t)
 	dir := a.Path("pg")
-	vacant := func() bool {
+	home := func() volumerpc.Held {
 		list, err := c.List(t.Context(), "a")
 		must(t, err)
-		return slices.ContainsFunc(list.Held, func(h volumerpc.Held) bool { return h.Vacant })
+		return list.Held[0]
 	}
-	must(t, os.Remove(filepath.Join(dir, "f")), os.Mkdir(filepath.Join(dir, "run"), 0o700),
-		unix.Mknod(filepath.Join(dir, "run", "socket"), unix.S_IFSOCK|0o600, 0), os.WriteFile(filepath.Join(dir, "run", "socket.lock"), []byte("7"), 0o600))
-	if !vacant() {
-		t.Error("a socket counts as data")
+	must(t, os.Remove(filepath.Join(dir, "f")), os.Mkdir(filepath.Join(dir, "run"), 0o700), os.WriteFile(filepath.Join(dir, "run", "socket.lock"), []byte("7"), 0o600))
+	if h := home(); !h.Vacant || h.HasSocket {
+		t.Errorf("with a lock file: %+v", h)
+	}
+	must(t, unix.Mknod(filepath.Join(dir, "run", "socket"), unix.S_IFSOCK|0o600, 0))
+	if h := home(); !h.Vacant || !h.HasSocket {
+		t.Errorf("with a socket: %+v", h)
 	}
 	must(t, os.WriteFile(filepath.Join(dir, "run", "PG_VERSION"), nil, 0o600))
-	if vacant() {
+	if home().Vacant {
 		t.Error("a file that was just written does not count")
 	}
 }

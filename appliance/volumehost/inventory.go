@@ -77,7 +77,7 @@ func (h *Host) describe(held volumes.Held) volumerpc.Held {
 	}
 	d.Unconfirmed = !h.volumes.Confirmed(held)
 	d.Found = h.volumes.Found(held)
-	d.Vacant = Vacant(held.Data)
+	d.Vacant, d.HasSocket = vacancy(held.Data)
 	d.Uploaded, d.Reowned = h.uploads.Unchanged(held.Data)
 	d.Mirrored = h.hasMirror(held.ID)
 	// A container that is no task is not stopped for a move, and would keep the home from being closed.

@@ -81,7 +81,8 @@ type Volume struct {
 }
 
 // VacantSoFar is the value of [Volume.Vacant] if the home has no data, but may be about to get some: its tasks have only
-// just started, or a user has asked for copies or backups. Such a volume starts empty only as part of a user's restore.
+// just started, or a user has named it, or has asked for copies or backups. Such a volume starts empty only as part of a
+// user's restore.
 const VacantSoFar = -1
 
 // VolumeDefaults decides which defaults apply to a volume.

@@ -22,6 +22,11 @@ func AnonymousPrefix(service, target string) string {
 // AnonymousName returns the name of the volume that keeps the anonymous volume of a service with one task.
 func AnonymousName(service, target string) string { return AnonymousPrefix(service, target) + ".1" }
 
+// IsAnonymousName reports whether a volume's name starts with an [AnonymousPrefix].
+func IsAnonymousName(name string) bool {
+	return strings.Contains(name, "_anon.") || strings.Contains(name, "_anon-")
+}
+
 // IsAnonymous reports whether a mount asks for a writable volume without a name. With options of a driver, it may be a
 // network share instead.
 func IsAnonymous(m mount.Mount) bool {

@@ -24,9 +24,10 @@ type twoVolumes struct {
 	pg, wal object.Volume
 	// nodes is that of world.
 	nodes map[string]string
-	// vacant names the volumes whose homes have no data, and ran is for how long the task has run.
-	vacant string
-	ran    time.Duration
+	// vacant names the volumes whose homes have only a socket, and empty one that has nothing.
+	vacant, empty string
+	// ran is for how long the task has run.
+	ran time.Duration
 	// uploaded is the version of a folder that the home of pg has unchanged, and spec changes the service.
 	uploaded string
 	reowned  bool
@@ -39,14 +40,17 @@ type twoVolumes struct {
 func (g twoVolumes) settle(t *testing.T) *pass {
 	t.Helper()
 	s, d, w := storetest.New(t), newDisks(), world{nodes: g.nodes}
-	g.pg.ID, g.pg.Name, g.wal.ID, g.wal.Name = "id", "pg", "wal", "wal"
+	g.pg.ID, g.pg.Name, g.wal.ID, g.wal.Name = "id", "pg", "wal", cmp.Or(g.wal.Name, "wal")
 	s.Write(t, func(tx *store.Tx) { tx.Create(&object.Cluster{ID: "swarm", Format: object.CurrentFormat}) })
 	s.Write(t, func(tx *store.Tx) {
 		has := map[string][]volumerpc.Held{}
 		for _, v := range []*object.Volume{&g.pg, &g.wal} {
 			v.Home, v.Epoch = cmp.Or(v.Home, "a"), 2
 			tx.Create(v)
-			has[v.Home] = append(has[v.Home], volumerpc.Held{Ref: refOf(v), Role: volumerpc.Home, Vacant: strings.Contains(g.vacant, v.Name), Uploaded: g.uploaded, Reowned: g.reowned})
+			hasSocket := strings.Contains(g.vacant, v.Name)
+			has[v.Home] = append(has[v.Home], volumerpc.Held{
+				Ref: refOf(v), Role: volumerpc.Home, Vacant: hasSocket || v.Name == g.empty, HasSocket: hasSocket, Uploaded: g.uploaded, Reowned: g.reowned,
+			})
 			for _, c := range v.Copies {
 				has[c.Node] = append(has[c.Node], volumerpc.Held{Ref: refOf(v), Role: volumerpc.Copy, Taken: c.Taken})
 			}
@@ -61,7 +65,7 @@ func (g twoVolumes) settle(t *testing.T) *pass {
 	})
 	service(func(spec *swarm.ServiceSpec) {
 		c := spec.TaskTemplate.ContainerSpec
-		c.Mounts = append(c.Mounts, mount.Mount{Type: mount.TypeVolume, Source: "wal", Target: "/wal"})
+		c.Mounts = append(c.Mounts, mount.Mount{Type: mount.TypeVolume, Source: g.wal.Name, Target: "/wal"})
 		if g.spec != nil {
 			g.spec(spec)
 		}
@@ -189,6 +193,15 @@ func TestPass_OnlyVacantVolumesLeaveALostNode(t *testing.T) {
 	} {
 		if got := describe(twoVolumes{pg: c.pg, wal: c.wal, nodes: map[string]string{"a": "down"}}.settle(t)); got != c.want {
 			t.Errorf("%s: got %q, want %q", name, got, c.want)
+		}
+	}
+}
+
+func TestPass_AnEmptyVolumeIsVacantOnlyIfNobodyHasNamedIt(t *testing.T) {
+	for name, want := range map[string]bool{"redis": false, "shop_anonymous": false, object.AnonymousName("db", "/wal"): true} {
+		got := twoVolumes{wal: object.Volume{Name: name}, vacant: "pg", empty: name}.settle(t).byID["wal"].Vacant
+		if (got > 0) != want || got == 0 {
+			t.Errorf("volume %s is vacant since %d", name, got)
 		}
 	}
 }

@@ -18,7 +18,8 @@ import (
 // start it empty on another node instead. A volume for a project's directory that no task has changed is vacant, too:
 // the next task fills it from its spec.
 //
-// A database that has yet to write its first file must not be mistaken for this. So while the home is up, the leader
+// A database that has yet to write its first file must not be mistaken for this, and Redis may take an hour to do so. A
+// volume that a user has named is therefore never vacant just because it is empty. And while the home is up, the leader
 // records a volume as vacant only if the home reports no data after the tasks have run for a while (noteVacancy). When
 // the home is lost, only a recent note counts (restartVacantElsewhere).
 
@@ -38,8 +39,12 @@ const (
 // do not count: they apply to every volume that an image declares, and must not make its service wait.
 func (mv *mover) mayBeVacant(v *object.Volume) bool {
 	home := mv.openHome(v)
-	mayHaveData := home == nil || (!home.Vacant && !mv.isInRelease(v, home))
-	if mayHaveData {
+	if home == nil {
+		return false
+	}
+	// A user names a volume in order to keep data in it, unless it is for a socket.
+	isUnused := home.Vacant && (object.IsAnonymousName(v.Name) || home.HasSocket)
+	if !isUnused && !mv.isInRelease(v, home) {
 		return false
 	}
 	// A copy that nobody asked for is set aside if the volume starts again.

@@ -65,6 +65,8 @@ type Held struct {
 	Unconfirmed, Found bool `json:",omitzero"`
 	// Vacant is set if it has no data now: nothing but folders, sockets and their lock files.
 	Vacant bool `json:",omitzero"`
+	// HasSocket is set if it is vacant, and has a socket or a pipe. Version 1.2.0 does not report it.
+	HasSocket bool `json:",omitzero"`
 	// Uploaded is the version of a project's folder, if it has exactly the files that a deploy has uploaded.
 	Uploaded string `json:",omitzero"`
 	// Reowned is set if those files have got other owners or write permissions since.
