@@ -42,6 +42,7 @@ func (n *node) openMembership(context.Context) error {
 
 		HasVolume:  n.workloads.HasVolume,
 		AwaitClock: hostos.AwaitClock,
+		Founded:    n.workloads.ReleaseHomes,
 	})
 	n.admission.Attach()
 	n.diagnosis.Open(func(ctx context.Context) problems.Facts { return n.api.SwarmFacts(n.member.Membership.Info(ctx)) })

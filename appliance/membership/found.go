@@ -38,7 +38,11 @@ func (e *entrance) enter(ctx context.Context, c *call) error {
 		e.cfg.AwaitClock(ctx)
 	}
 	if c.init != nil {
-		return e.found(*c.init)
+		err := e.found(*c.init)
+		if err == nil && e.cfg.Founded != nil {
+			e.cfg.Founded(ctx)
+		}
+		return err
 	}
 	if c.restore != nil {
 		return e.restore(ctx, c.restore)

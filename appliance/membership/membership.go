@@ -44,6 +44,8 @@ type Config struct {
 	HasVolume func(ctx context.Context, name string) bool
 	// AwaitClock is called before the node issues its own certificate for a new or restored swarm. It may be nil.
 	AwaitClock func(context.Context)
+	// Founded is called when the node has created a new swarm, before it starts to lead it. It may be nil.
+	Founded func(context.Context)
 	// EditReplica lets a simulation replace the replica's stores. It may be nil.
 	EditReplica func(*replica.Config)
 }

@@ -89,8 +89,10 @@ func (s *Store) admitLocked(g Grant) error {
 	if v != nil && v.metadata.Swarm != nil {
 		c = *v.metadata.Swarm
 	}
+	// A container that is no task keeps a home that has become a local volume under the same name.
+	isReleased := v != nil && g.Epoch == 0 && g.ID == v.metadata.lastClaim().ID
 	switch {
-	case g.ID != "" && g.ID != c.ID:
+	case g.ID != "" && g.ID != c.ID && !isReleased:
 		return s.missing(g.Name)
 	case v == nil:
 		return noSuch(g.Name)

@@ -65,6 +65,8 @@ type claim struct {
 	LeftEmpty bool `json:",omitempty"`
 	// Seal is set for a home from the last sync of a shutdown until its next writer.
 	Seal Seal `json:",omitzero"`
+	// Departed is set for a home that was confirmed when the node last left a swarm.
+	Departed bool `json:",omitempty"`
 }
 
 // Held is a directory of a swarm volume.

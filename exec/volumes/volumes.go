@@ -92,7 +92,7 @@ type metadata struct {
 	Replaced bool `json:",omitempty"`
 	// Practice is set for a backup that was restored in a rehearsal.
 	Practice bool `json:",omitempty"`
-	// Was is the claim that a volume had before it was set aside, if any.
+	// Was is the claim that a volume had before it was set aside or released, if any.
 	Was *claim `json:",omitempty"`
 	// Restored is set for an earlier state of a copy that was set aside, and BeforeLoss if that was
 	// done because the volume had lost most of its data.

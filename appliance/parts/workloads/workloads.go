@@ -42,6 +42,7 @@ import (
 	"skep/net/link"
 	"skep/store/devicespec"
 	"skep/store/labelspec"
+	"skep/store/object"
 )
 
 // Workloads has the parts that run containers, and keep their volumes and logs.
@@ -290,6 +291,16 @@ func (w *Workloads) LeaveSwarm(ctx context.Context) {
 	w.Containers.LeaveSwarm(ctx)
 	if err := w.machine.Leases().Clear(); err != nil {
 		w.logger.WarnContext(ctx, "could not release this node's volume leases", "err", err)
+	}
+	if err := w.Volumes.NoteDeparture(); err != nil {
+		w.logger.WarnContext(ctx, "could not record which volumes have their latest data on this node", "err", err)
+	}
+}
+
+// ReleaseHomes is called when the node has created a new swarm. It turns the former swarm's volumes into local ones.
+func (w *Workloads) ReleaseHomes(ctx context.Context) {
+	if err := w.Volumes.ReleaseHomes(object.IsAnonymousName); err != nil {
+		w.logger.WarnContext(ctx, "could not convert the former swarm's volumes to local volumes, so they are set aside", "err", err)
 	}
 }
 
