@@ -86,6 +86,8 @@ type VolumeCopy struct {
 	// Size and Files are those of its last sync, if Measured is set.
 	Size, Files int64 `json:",omitzero"`
 	Measured    bool  `json:",omitzero"`
+	// Final is set if it has every write, because its home synced it before it shut down or left the swarm.
+	Final bool `json:",omitzero"`
 	// Standby is set if it is kept up to date.
 	Standby bool
 	Error   string

@@ -34,6 +34,8 @@ type Promotion struct {
 	Volume, Node, NodeID string
 	// Taken is zero unless the data is a copy of the volume.
 	Taken time.Time `json:",omitzero"`
+	// Final is set if that copy has every write, because the home synced it before it shut down or left the swarm.
+	Final bool `json:",omitzero"`
 	// Data is the chosen data directory, and Others are those that are passed over.
 	Data   *DataDir  `json:",omitzero"`
 	Others []DataDir `json:",omitzero"`

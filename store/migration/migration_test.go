@@ -49,6 +49,10 @@ func TestRaiseAndLower_ConvertWhatVersion120Stores(t *testing.T) {
 			text:   &object.Volume{Labels: map[string]string{"io.skep.protection": `{"AddedCopies":true}`}, Options: map[string]string{"failover": "auto", "copies": "2"}},
 			fields: &object.Volume{Options: map[string]string{"failover": "auto"}},
 		},
+		"a volume whose home has shut down": {
+			text:   &object.Volume{Labels: map[string]string{"io.skep.protection": `{"Stopped":7}`}},
+			fields: &object.Volume{Stopped: 7},
+		},
 		"a backup on the volume's disk": {
 			text:   &object.Volume{Labels: map[string]string{"io.skep.protection": `{"SameDisk":"b1"}`}, Backup: object.BackupStatus{Last: &object.Backup{ID: "b1"}}},
 			fields: &object.Volume{Backup: object.BackupStatus{Last: &object.Backup{ID: "b1", SameDisk: true}}},

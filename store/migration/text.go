@@ -9,6 +9,7 @@ import "skep/store/object"
 //	Acknowledgement.Wording    Acknowledgement.What: "wording 2"
 //	StackVariables.Supplied    entries of StackVariables.Missing: ".env:USER,PASSWORD"
 //	Volume.Defaults            the volume's label io.skep.protection: {"New":true}
+//	Volume.Stopped             the same label: {"Stopped":1}
 //	Backup.SameDisk            the same label: {"SameDisk":"ID"}
 //
 // Such a field has the tag lowered:"text". It never makes an object need its level, because nothing is lost without it.

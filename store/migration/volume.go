@@ -16,6 +16,8 @@ type loweredVolume struct {
 	object.VolumeDefaults
 	// SameDisk is the ID of the last backup if that is on the volume's own disk. A leader of 1.2.0 may have made another since.
 	SameDisk string `json:",omitzero"`
+	// Stopped is the field of the volume.
+	Stopped int64 `json:",omitzero"`
 	// AddedCopies is set if the option copies is there only for 1.2.0, which cannot read every or failover without it.
 	AddedCopies bool `json:",omitzero"`
 }
@@ -24,7 +26,7 @@ func lowerVolume(v *object.Volume) *object.Volume {
 	_, hasCopies := v.Options["copies"]
 	_, hasEvery := v.Options["every"]
 	impliesCopies := hasEvery || strings.TrimSpace(v.Options["failover"]) == "auto"
-	extra := loweredVolume{VolumeDefaults: v.Defaults, AddedCopies: impliesCopies && !hasCopies}
+	extra := loweredVolume{VolumeDefaults: v.Defaults, Stopped: v.Stopped, AddedCopies: impliesCopies && !hasCopies}
 	if last := v.Backup.Last; last != nil && last.SameDisk {
 		extra.SameDisk = last.ID
 	}
@@ -33,6 +35,7 @@ func lowerVolume(v *object.Volume) *object.Volume {
 	}
 	v = object.Copy(v)
 	v.Defaults = object.VolumeDefaults{}
+	v.Stopped = 0
 	if extra.SameDisk != "" {
 		v.Backup.Last.SameDisk = false
 	}
@@ -56,6 +59,7 @@ func raiseVolume(v *object.Volume) {
 		v.Labels = nil
 	}
 	v.Defaults = extra.VolumeDefaults
+	v.Stopped = extra.Stopped
 	if last := v.Backup.Last; last != nil && extra.SameDisk != "" {
 		last.SameDisk = last.ID == extra.SameDisk
 	}

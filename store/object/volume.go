@@ -39,6 +39,9 @@ type Volume struct {
 	// Vacant is set while the volume's tasks run and keep no data in it. It is when that was last
 	// seen, rounded down to some minutes, or else [VacantSoFar].
 	Vacant int64 `cbor:",omitempty"`
+	// Stopped is since when nothing can write to the home, by its node's clock, if the last that the leader has heard from
+	// that node is that it shuts down or leaves the swarm. Otherwise it is 0.
+	Stopped int64 `cbor:",omitempty" format:"7" lowered:"text"`
 
 	// Move is the move or restore that is under way, or nil.
 	Move *VolumeMove

@@ -43,6 +43,7 @@ func Rehome(v *object.Volume, node string, origin object.VolumeOrigin) {
 	// All of the rest was about the former home.
 	v.Source = ""
 	v.Vacant = 0
+	v.Stopped = 0
 	v.Chosen = 0
 	v.Rival = ""
 	v.Lease = nil

@@ -36,6 +36,17 @@ func (d *Shutdown) Lacks(v *object.Volume, c *object.VolumeCopy) bool {
 	return c == nil || d.Stopped[v.ID] == 0 || c.Taken < d.Stopped[v.ID]
 }
 
+// HomeEndedCleanly reports whether the home of v has stopped its writers, and has then shut down or left the swarm.
+func HomeEndedCleanly(s *store.Snapshot, v *object.Volume) bool {
+	n, member := s.Nodes.Get(v.Home)
+	return v.Stopped != 0 && member && object.NodeReasonOf(n.Status) == object.NodeLeft
+}
+
+// HasEveryWrite reports whether a copy of v, with an epoch and a snapshot time, is from the last sync of such a home.
+func HasEveryWrite(s *store.Snapshot, v *object.Volume, epoch uint64, taken int64) bool {
+	return HomeEndedCleanly(s, v) && epoch == v.Epoch && taken >= v.Stopped
+}
+
 // MovesBeforeShutdown reports whether v leaves a home that shuts down or is in maintenance. It does if it would fail
 // over without waiting for that home. A move needs no lease.
 func MovesBeforeShutdown(u *Usage, v *object.Volume) bool {

@@ -182,6 +182,8 @@ func (c commands) explainPromotion(now time.Time, p api.Promotion) {
 	switch {
 	case p.Stays:
 		c.say("Volume %s continues with the data on %s. Any other data that was written under this volume's name is kept as a local volume.", p.Volume, p.Node)
+	case p.Final:
+		c.say("The copy of volume %s on %s has every write: it was synced after its tasks had stopped.", p.Volume, p.Node)
 	case !p.Taken.IsZero():
 		c.say("The copy of volume %s on %s is %s old (%s). Later writes are not in it.",
 			p.Volume, p.Node, api.Age(now, p.Taken), p.Taken.Local().Format(time.DateTime))

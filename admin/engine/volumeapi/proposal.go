@@ -130,14 +130,16 @@ func promotionView(s *store.Snapshot, p volumes.Promotion, f inventory) api.Prom
 	}
 	if p.Serves(v) {
 		out.Taken = instant(p.Taken)
+		out.Final = volumes.HasEveryWrite(s, v, p.Epoch, p.Taken)
 	}
 	return out
 }
 
-// unreached returns the name of v's home if that is in the swarm, and not up. Clients advise switching that
-// machine off, so a rehearsal names none: the machine serves the real swarm's volume.
+// unreached returns the name of v's home if that is in the swarm, is not up, and may still write. Clients advise switching
+// that machine off, so a rehearsal names none: the machine serves the real swarm's volume.
 func unreached(s *store.Snapshot, v *object.Volume) string {
-	if _, member := s.Nodes.Get(v.Home); member && !volumes.Up(s, v.Home) && !s.Rehearsal() {
+	mayWriteUnseen := !volumes.Up(s, v.Home) && !volumes.HomeEndedCleanly(s, v)
+	if _, member := s.Nodes.Get(v.Home); member && mayWriteUnseen && !s.Rehearsal() {
 		return volumes.NodeName(s, v.Home)
 	}
 	return ""

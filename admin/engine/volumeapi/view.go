@@ -125,7 +125,7 @@ func copies(s *store.Snapshot, v *object.Volume, taken func(*object.Volume, obje
 			list = append(list, api.VolumeCopy{
 				Node: volumes.NodeName(s, c.Node), Up: volumes.Up(s, c.Node), Taken: instant(taken(v, c)), Standby: c.Until == 0, Error: c.Error,
 				Size: c.Size, Files: c.Files, Measured: c.Measured,
-				Shrinks: c.Shrinks,
+				Shrinks: c.Shrinks, Final: volumes.HasEveryWrite(s, v, c.Epoch, taken(v, c)),
 			})
 		}
 	}

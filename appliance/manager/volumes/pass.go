@@ -64,6 +64,7 @@ func (p *pass) decide() *store.Tx {
 	}
 	for _, v := range p.drafts {
 		if !v.Removing && p.polled(v) {
+			p.noteStop(v)
 			p.mover.advance(v)
 			p.mover.watchStartAfterMove(v)
 			p.mover.noteVacancy(v)

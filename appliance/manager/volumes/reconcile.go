@@ -160,6 +160,7 @@ func adoptAsHome(v *object.Volume, d *dir) {
 	v.Source = ""
 	v.Rival = ""
 	v.Lease = nil
+	v.Stopped = 0
 	rules.Trust(v) // errors and doubts were about the former home
 	v.Move = nil
 }

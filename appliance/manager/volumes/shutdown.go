@@ -42,6 +42,18 @@ func (e *evidence) inMaintenanceWithoutShutdown(node string) bool {
 // shutdownOf returns what a node reports about its shutdown, or nil if it is not shutting down.
 func (e *evidence) shutdownOf(node string) *rules.Shutdown { return e.disks.inventories[node].Shutdown }
 
+// noteStop copies into the record since when the home's writers have stopped for a shutdown, so that a promotion can tell
+// whether it loses writes. Without an inventory from the home, the record stays as it is.
+func (e *evidence) noteStop(v *object.Volume) {
+	if !e.up(v.Home) || !e.disks.known(place{v.ID, v.Home}) {
+		return
+	}
+	v.Stopped = 0
+	if d := e.shutdownOf(v.Home); d != nil {
+		v.Stopped = d.Stopped[v.ID]
+	}
+}
+
 // finalSyncDue reports whether the tasks of a volume in batch have stopped for a shutdown, and the node's copy is from
 // before that.
 func (e *evidence) finalSyncDue(batch []*object.Volume, node string) bool {

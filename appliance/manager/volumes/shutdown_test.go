@@ -77,3 +77,12 @@ func TestPass_AVolumeWithFailoverLeavesBeforeAReboot(t *testing.T) {
 		}
 	}
 }
+
+func TestPass_RemembersAStopOnlyUntilTheHomeIsBack(t *testing.T) {
+	for state, want := range map[string]int64{"down": 7, "": 0} {
+		r := twoVolumes{pg: object.Volume{Stopped: 7}, nodes: map[string]string{"a": state}}.settle(t)
+		if got := r.byID["id"].Stopped; got != want {
+			t.Errorf("with a home that is %q: stopped at %d, want %d", state, got, want)
+		}
+	}
+}

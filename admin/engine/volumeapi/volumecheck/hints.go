@@ -48,6 +48,8 @@ func offerOtherData(f problems.Facts, v *api.Volume, p *problems.Problem) {
 		p.Hint = fmt.Sprintf("skep volume promote %s  # that backup is marked as %s, so this looks for an older one, shows its age, and asks for confirmation", v.Name, backup.Flaw)
 	case backupWins, backupUsable && standby == nil:
 		p.Hint = fmt.Sprintf("skep volume promote %s  # uses that backup%s, and asks for confirmation because later writes are lost", v.Name, sized(backup.Files, backup.Size))
+	case standby != nil && standby.Final:
+		p.Hint = fmt.Sprintf("skep volume promote %s  # uses that copy%s, which has every write", v.Name, copySize(standby))
 	case standby != nil:
 		p.Hint = fmt.Sprintf("skep volume promote %s  # uses that copy%s, and asks for confirmation because later writes are lost", v.Name, copySize(standby))
 	case backup != nil:
