@@ -3,7 +3,6 @@ package hostos
 import (
 	"context"
 	"fmt"
-	"os"
 	"strings"
 	"sync"
 	"time"
@@ -86,9 +85,7 @@ func (n *Maintenance) callOff(ctx context.Context) {
 	if !n.begun {
 		return
 	}
-	n.begun = false
-	_ = os.Remove(n.RebootMark) // it is in memory, so this fails only if it is gone
-	if _, err := askManagers(ctx, n.Swarm, "/maintenance", &maintenance{}, n.answerMaintenance); err != nil {
+	if _, err := n.requestMaintenanceLocked(ctx, maintenance{}); err != nil {
 		n.Logger.WarnContext(ctx, "could not end the node's maintenance", "err", err)
 	}
 }

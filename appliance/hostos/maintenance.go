@@ -131,6 +131,11 @@ func (n *Maintenance) requestMaintenance(ctx context.Context, m maintenance) (*m
 		// said that it is back, its tasks would move away from their volumes.
 		return &m, nil
 	}
+	return n.requestMaintenanceLocked(ctx, m)
+}
+
+// requestMaintenanceLocked also ends a maintenance that this process has begun. The caller holds mu.
+func (n *Maintenance) requestMaintenanceLocked(ctx context.Context, m maintenance) (*maintenance, error) {
 	n.begun = m.Begin
 	if m.Begin {
 		// If the shutdown is cancelled, the next process ends this maintenance. Without the mark, status says how to.
