@@ -99,15 +99,22 @@ func (w standing) cutPower() time.Duration {
 	return pause
 }
 
-// partition cuts the home off from the other nodes, but not from a client, which goes on writing there.
-func (w standing) partition() {
+// avoidHome waits until the volume would fail over, and then sends commands and load only to the other managers.
+func (w standing) avoidHome() (home *nodetest.Node, others []*nodetest.Node) {
 	w.tb.Helper()
-	home := w.node(w.ready().Home)
-	others := slices.DeleteFunc(w.managers(), func(n *nodetest.Node) bool { return n == home })
+	home = w.node(w.ready().Home)
+	others = slices.DeleteFunc(w.managers(), func(n *nodetest.Node) bool { return n == home })
 	w.manager = others[0]
 	w.stopLoad()
 	w.db.connect(others...)
 	w.stopLoad = w.db.load()
+	return home, others
+}
+
+// partition cuts the home off from the other nodes, but not from a client, which goes on writing there.
+func (w standing) partition() {
+	w.tb.Helper()
+	home, others := w.avoidHome()
 	behind := newDatabase(w.rig, home)
 	behind.last = int(time.Now().Unix()%100_000+1000) * 10_000 // its numbers are not those of the other writer
 	stop := behind.load()
@@ -226,12 +233,7 @@ func (w standing) moveToManager(leader bool) {
 // responds again, so the result does not depend on how fast it boots.
 func (w standing) pauseOfReboot() time.Duration {
 	w.tb.Helper()
-	home := w.node(w.ready().Home)
-	others := slices.DeleteFunc(w.managers(), func(n *nodetest.Node) bool { return n == home })
-	w.manager = others[0]
-	w.stopLoad()
-	w.db.connect(others...)
-	w.stopLoad = w.db.load()
+	home, _ := w.avoidHome()
 	began := time.Now()
 	w.db.awaitMore(w.tb)
 	home.ShutDown(w.tb, "reboot")
