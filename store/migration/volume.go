@@ -3,7 +3,6 @@ package migration
 import (
 	"encoding/json"
 	"maps"
-	"strings"
 
 	"skep/store/object"
 )
@@ -24,9 +23,7 @@ type loweredVolume struct {
 
 func lowerVolume(v *object.Volume) *object.Volume {
 	_, hasCopies := v.Options["copies"]
-	_, hasEvery := v.Options["every"]
-	impliesCopies := hasEvery || strings.TrimSpace(v.Options["failover"]) == "auto"
-	extra := loweredVolume{VolumeDefaults: v.Defaults, Stopped: v.Stopped, AddedCopies: impliesCopies && !hasCopies}
+	extra := loweredVolume{VolumeDefaults: v.Defaults, Stopped: v.Stopped, AddedCopies: object.ImpliesCopies(v.Options) && !hasCopies}
 	if last := v.Backup.Last; last != nil && last.SameDisk {
 		extra.SameDisk = last.ID
 	}

@@ -1,6 +1,10 @@
 package object
 
-import "github.com/moby/moby/api/types/swarm"
+import (
+	"strings"
+
+	"github.com/moby/moby/api/types/swarm"
+)
 
 // KindVolume is the kind of [Volume].
 const KindVolume Kind = "volume"
@@ -87,6 +91,13 @@ type Volume struct {
 // just started, or a user has named it, or has asked for copies or backups. Such a volume starts empty only as part of a
 // user's restore.
 const VacantSoFar = -1
+
+// ImpliesCopies reports whether one of a volume's options has a meaning only with a standby copy, and so asks
+// for one.
+func ImpliesCopies(options map[string]string) bool {
+	_, hasEvery := options["every"]
+	return hasEvery || strings.TrimSpace(options["failover"]) == "auto"
+}
 
 // VolumeDefaults decides which defaults apply to a volume.
 type VolumeDefaults struct {

@@ -46,7 +46,7 @@ func over(defaults, own map[string]string) map[string]string {
 		return own
 	}
 	all := maps.Clone(defaults)
-	if impliesCopies(own) && saysOneCopy(defaults) {
+	if object.ImpliesCopies(own) && saysOneCopy(defaults) {
 		delete(all, "copies")
 	}
 	maps.Copy(all, own)
@@ -85,9 +85,7 @@ func (u *Usage) ApplyDefaults(v *object.Volume) {
 // isSingleAnonymous reports whether a volume replaces an anonymous one of a service with one task. Its name has the
 // slot only in case the service is scaled up.
 func isSingleAnonymous(svc *object.Service, volume string) bool {
-	r := svc.Spec.Mode.Replicated
-	hasSeveralTasks := r != nil && r.Replicas != nil && *r.Replicas > 1
-	return !hasSeveralTasks && strings.HasPrefix(volume, svc.Spec.Name+"_anon") && strings.HasSuffix(volume, ".1")
+	return object.HasOneTask(&svc.Spec) && strings.HasPrefix(volume, svc.Spec.Name+"_anon") && strings.HasSuffix(volume, ".1")
 }
 
 // takesDefaultCopy reports whether the built-in default decides how many copies v has.

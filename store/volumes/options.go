@@ -75,7 +75,7 @@ func ParseOptions(given map[string]string) (Options, error) {
 // parseValues is [ParseOptions] for options that the swarm's defaults may complete.
 func parseValues(given map[string]string) (o Options, err error) {
 	o = Options{Copies: 1, Every: 5 * time.Minute, MaxPause: 10 * time.Second, BackupOptions: defaultBackupOptions()}
-	if impliesCopies(given) {
+	if object.ImpliesCopies(given) {
 		o.Copies = 2
 	}
 	all := map[string]string{"keep": backupspec.DefaultKeep}
@@ -119,12 +119,6 @@ func OptionsOf(v *object.Volume) Options {
 func ownOptions(v *object.Volume) Options {
 	o, _ := parseValues(v.Options)
 	return o
-}
-
-// impliesCopies reports whether an option has a meaning only with a standby copy, and so asks for one.
-func impliesCopies(options map[string]string) bool {
-	_, hasEvery := options["every"]
-	return hasEvery || strings.TrimSpace(options["failover"]) == "auto"
 }
 
 func saysOneCopy(options map[string]string) bool {

@@ -140,9 +140,7 @@ func backupHint(s *store.Snapshot, volume string) string {
 // unprotectedLocal finds the local volumes of services with one task. Skep neither copies them nor backs them up.
 func unprotectedLocal(s *store.Snapshot) (all []problems.Problem) {
 	for svc := range s.Services.All() {
-		r := svc.Spec.Mode.Replicated
-		hasOneTask := r != nil && r.Replicas != nil && *r.Replicas == 1
-		if !hasOneTask || !homes.MountsData(&svc.Spec.TaskTemplate) {
+		if !object.HasOneTask(&svc.Spec) || !homes.MountsData(&svc.Spec.TaskTemplate) {
 			continue
 		}
 		for t := range s.Tasks.By(store.ByService, svc.ID) {
