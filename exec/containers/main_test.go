@@ -63,6 +63,8 @@ type world struct {
 
 	mu     sync.Mutex
 	events []events.Message
+	// next is the layer that the image next adds to testbox.
+	next string
 }
 
 // built holds what the tests run: testbox in the containers, and the
@@ -208,16 +210,19 @@ func (w *world) removeCgroup(tb testing.TB) {
 	}
 }
 
-// Rootfs makes the world a store of images, with one image.
+// Rootfs makes the world a store of images, with the image testbox, and next if that has a layer.
 func (w *world) Rootfs(_ context.Context, ref string) (images.Rootfs, error) {
 	id := "sha256:" + strings.Repeat("ab", 32)
-	if ref != "testbox" && ref != id {
+	lower := append(slices.Clone(w.more), w.root)
+	if next := "sha256:" + strings.Repeat("cd", 32); w.next != "" && (ref == "next" || ref == next) {
+		id, lower = next, append([]string{w.next}, lower...)
+	} else if ref != "testbox" && ref != id {
 		return images.Rootfs{}, fmt.Errorf("no image %q", ref)
 	}
 	cfg := dockerspec.DockerOCIImageConfig{}
 	cfg.Entrypoint = []string{"/testbox"}
 	cfg.Env = []string{"FROM=image"}
-	return images.Rootfs{ID: id, Config: cfg, Lower: append(slices.Clone(w.more), w.root)}, nil
+	return images.Rootfs{ID: id, Config: cfg, Lower: lower}, nil
 }
 
 // engine runs an engine until the test ends, and then removes its containers.

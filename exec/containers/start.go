@@ -73,18 +73,18 @@ func (e *Engine) startFor(ctx context.Context, ref string, l startPriority) erro
 
 // start runs the container's process. The caller holds op and a place in the queue.
 func (e *Engine) start(ctx context.Context, c *instance) error {
-	limited, cancel := context.WithTimeout(ctx, procs.ShimStartTimeout)
-	defer cancel()
-	limited, abort := context.WithCancelCause(limited)
+	starting, abort := context.WithCancelCause(ctx)
 	defer abort(nil)
 	if !c.begin(abort) {
 		return errkind.Errorf(errdefs.ErrNotFound, "No such container: %s", c.id)
 	}
-	err := c.enterVolumes(limited, e.cfg.Volumes)
+	err := e.openVolumes(starting, c)
 	if errors.Is(err, taskerr.ErrTemporary) { // it has not failed: it waits for another task's end
 		c.begin(nil)
 		return err
 	}
+	limited, cancel := context.WithTimeout(starting, procs.ShimStartTimeout)
+	defer cancel()
 	var proc *shim.Process
 	log := e.newLogWorker(c)
 	if err == nil {
@@ -124,6 +124,21 @@ func (e *Engine) start(ctx context.Context, c *instance) error {
 	e.events.Container(c, events.ActionStart)
 	e.runLogWorker(ctx, c, log)
 	return e.runner.background(ctx, func(ctx context.Context) { e.supervise(ctx, c) })
+}
+
+// openVolumes enters the volumes of a container that is about to start, and refills them. The refill has no time limit,
+// because it depends on the size of the image.
+func (e *Engine) openVolumes(ctx context.Context, c *instance) error {
+	limited, cancel := context.WithTimeout(ctx, procs.ShimStartTimeout)
+	defer cancel()
+	err := c.enterVolumes(limited, e.cfg.Volumes)
+	if err == nil {
+		err = refiller{dirs: e.dirs, images: e.cfg.Images, volumes: e.cfg.Volumes, index: e.index}.refill(ctx, new(c.Record()))
+	}
+	if err != nil {
+		c.leaveVolumes(e.cfg.Volumes)
+	}
+	return err
 }
 
 // notStarted cleans up after a failed start and saves its cause, with the exit code that

@@ -113,6 +113,16 @@ func (r *Root) List(dir string) ([]string, error) {
 	return list(f)
 }
 
+// WithDir calls use with a path of the node that leads to a directory.
+func (r *Root) WithDir(dir string, use func(path string) error) error {
+	f, err := r.openStored(dir, unix.O_DIRECTORY)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	return use(fdPath(f) + "/.")
+}
+
 // File opens a regular file for reading.
 func (r *Root) File(name string) (*os.File, error) {
 	f, err := r.openStored(name, 0)

@@ -96,8 +96,8 @@ func anonymousWarnings(s *store.Snapshot, old *object.Service, spec swarm.Servic
 	return warnings
 }
 
-// keptFilesWarnings names the anonymous volumes that hide a new image's files. That is right for a database, but some images
-// have their code there.
+// keptFilesWarnings names the anonymous volumes that may hide a new image's files. That is right for a database, but some
+// images have their code there. Only the node can tell whether a task has changed the files.
 func keptFilesWarnings(s *store.Snapshot, old *object.Service, spec swarm.ServiceSpec) (warnings warning.List) {
 	if ContainerOf(old.Spec).Image == ContainerOf(spec).Image || !object.HasOneTask(&spec) {
 		return nil
@@ -105,7 +105,7 @@ func keptFilesWarnings(s *store.Snapshot, old *object.Service, spec swarm.Servic
 	for _, m := range volumes.AnonymousMounts(s, spec.Name, &spec.TaskTemplate) {
 		if volumes.MayHaveData(volumes.Named(s, m.Source)) && !labelspec.DataAnywhere(spec.Labels)(m.Target) {
 			warnings = append(warnings, warning.Once(warning.AnonymousVolumeHides, spec.Name+" "+m.Target,
-				"service %s keeps its files at %s, in volume %s: if it should get those of the new image instead, give it the label %s",
+				"service %s keeps its files at %s, in volume %s, if a task has changed any of them: to always get those of the new image instead, give it the label %s",
 				spec.Name, m.Target, m.Source, labelspec.AddAnywhere(spec.Labels, m.Target)))
 		}
 	}
