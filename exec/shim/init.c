@@ -45,13 +45,34 @@ static char **arguments(void)
 	return argv;
 }
 
+// finish gives sig to the programs that a command has left in its process
+// group, and waits for them. A shell script without exec dies of a stop signal
+// without passing it on, and the end of init would kill its database at once.
+static void finish(pid_t group, int sig, const sigset_t *all)
+{
+	kill(-group, sig);
+	for (;;) {
+		while (waitpid(-1, NULL, WNOHANG) > 0)
+			;
+		siginfo_t si;
+		if (waitid(P_PGID, group, &si, WEXITED | WNOHANG | WNOWAIT) < 0)
+			return;
+		sig = sigwaitinfo(all, &si);
+		if (sig == SIGINT) // a shell's background jobs ignore it, so a second Ctrl-C must not wait for them
+			return;
+		if (sig > 0 && sig != SIGCHLD)
+			kill(-group, sig);
+	}
+}
+
 static void supervise(pid_t child, const sigset_t *all)
 {
-	for (;;) {
+	for (int passed = 0;;) {
 		siginfo_t si;
 		int sig = sigwaitinfo(all, &si);
 		if (sig > 0 && sig != SIGCHLD) {
 			kill(child, sig);
+			passed = sig;
 			continue;
 		}
 		int st, status = -1;
@@ -59,8 +80,11 @@ static void supervise(pid_t child, const sigset_t *all)
 		while ((pid = waitpid(-1, &st, WNOHANG)) > 0)
 			if (pid == child)
 				status = st;
-		if (status != -1)
-			_exit(WIFSIGNALED(status) ? 128 + WTERMSIG(status) : WEXITSTATUS(status));
+		if (status == -1)
+			continue;
+		if (WIFSIGNALED(status) && WTERMSIG(status) == passed)
+			finish(child, passed, all);
+		_exit(WIFSIGNALED(status) ? 128 + WTERMSIG(status) : WEXITSTATUS(status));
 	}
 }
 

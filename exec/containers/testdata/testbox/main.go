@@ -128,6 +128,11 @@ func do(a []string) int {
 		}
 		fmt.Println("zombies", zombies, "pid", os.Getpid())
 		return 1
+	case "wrap": // run the rest in a child, and die of any signal, like a shell script without exec
+		child := exec.Command("/testbox", a[1:]...)
+		child.Stdout = os.Stdout
+		child.Run()
+		os.Exit(0)
 	case "spawn":
 		exec.Command("/testbox", "ms", "50").Start()
 		return 1
