@@ -38,6 +38,7 @@ func (e *Engine) CreateWith(ctx context.Context, name string, req container.Crea
 		return container.CreateResponse{}, invalid("config cannot be empty in order to create a container")
 	}
 	r := record.Container{ID: record.NewID(), Created: time.Now().UTC(), Network: req.NetworkingConfig, Extra: record.Extra(x), PublishesIPv6: true}
+	r.IsGraceChosen = x.StopGrace > 0
 	if req.HostConfig != nil {
 		r.Host = *req.HostConfig
 	}

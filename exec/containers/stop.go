@@ -28,16 +28,6 @@ func (e *Engine) Stop(ctx context.Context, ref, sig string, timeout *time.Durati
 	return e.stopInTurn(ctx, c, sig, c.graceFor(timeout))
 }
 
-// StopWhenSaved is [Engine.Stop] without any timeout, also for a container that has its own. A task that was created
-// by 1.2.0 has one although its service has none.
-func (e *Engine) StopWhenSaved(ctx context.Context, ref string) error {
-	c, err := e.index.find(ref)
-	if err != nil {
-		return err
-	}
-	return e.stopInTurn(ctx, c, "", gracePeriod{length: record.DefaultGrace, isDefault: true})
-}
-
 // gracePeriod is the time between a stop signal and the kill. A negative length has no end.
 type gracePeriod struct {
 	length time.Duration

@@ -36,7 +36,6 @@ type Containers interface {
 	CreateWith(ctx context.Context, name string, req container.CreateRequest, x containers.Extra) (container.CreateResponse, error)
 	StartInTurn(ctx context.Context, ref string) error
 	Stop(ctx context.Context, ref, signal string, timeout *time.Duration) error
-	StopWhenSaved(ctx context.Context, ref string) error
 	Remove(ctx context.Context, ref string, force, volumes bool) error
 	Wait(ctx context.Context, ref string, until container.WaitCondition) (func(context.Context) (container.WaitResponse, error), error)
 	Inspect(ctx context.Context, ref string, size bool) (container.InspectResponse, error)
@@ -357,10 +356,7 @@ func (c *Controller) Status(ctx context.Context) (*swarm.ContainerStatus, []swar
 
 // stop ends a container of the task's service.
 func (c *Controller) stop(ctx context.Context, ref string) error {
-	if grace := c.a.Revision.Spec.ContainerSpec.StopGracePeriod; grace != nil {
-		return c.x.Containers.Stop(ctx, ref, "", grace)
-	}
-	return c.x.Containers.StopWhenSaved(ctx, ref)
+	return c.x.Containers.Stop(ctx, ref, "", c.a.Revision.Spec.ContainerSpec.StopGracePeriod)
 }
 
 // grace returns [containers.Extra.StopGrace].

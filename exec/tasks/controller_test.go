@@ -52,8 +52,6 @@ func (b *box) Stop(context.Context, string, string, *time.Duration) error {
 	return nil
 }
 
-func (b *box) StopWhenSaved(ctx context.Context, ref string) error { return b.Stop(ctx, ref, "", nil) }
-
 // shelf has an image, whole or not.
 type shelf struct {
 	whole  bool

@@ -43,6 +43,9 @@ type Container struct {
 	// PublishesIPv6 opens its ports without an address on IPv6, too. It is set for every new container. A stored record
 	// without it stays so, because an upgrade must open no port.
 	PublishesIPv6 bool `json:",omitempty"`
+	// IsGraceChosen is set if a task's service has a stop_grace_period. Extra.StopGrace does not show that, because 1.2.0
+	// stores [DefaultGrace] for a service without one.
+	IsGraceChosen bool `json:",omitempty"`
 	// CreatedMode is the network mode that it was created with, once it has another.
 	CreatedMode container.NetworkMode `json:",omitempty"`
 }

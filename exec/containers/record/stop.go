@@ -23,7 +23,10 @@ func (r *Container) Grace() time.Duration {
 }
 
 // HasGrace reports whether the user has chosen the time between the stop signal and the kill.
-func (r *Container) HasGrace() bool { return r.Extra.StopGrace > 0 || r.Config.StopTimeout != nil }
+func (r *Container) HasGrace() bool {
+	differsFromDefault := r.Extra.StopGrace > 0 && r.Extra.StopGrace != DefaultGrace
+	return r.IsGraceChosen || differsFromDefault || r.Config.StopTimeout != nil
+}
 
 // StopSignal is the signal that asks the container to end. An image may name one that does not exist.
 func (r *Container) StopSignal() syscall.Signal {
