@@ -138,6 +138,17 @@ func TestData_AnEmptyRecordNeverHidesAnAnonymousVolumeOfTheNode(t *testing.T) {
 	w.wantUses("db")
 }
 
+func TestData_AVolumeThatWasFilledByHandHoldsItsTaskDespiteConstraints(t *testing.T) {
+	w := newDataSwarm(t)
+	w.do("POST /volumes/create", `{"Name":"filled"}`, "")
+	db := withMounts("db", 1, named("filled"))
+	db.TaskTemplate.Placement = &swarm.Placement{Constraints: []string{"node.hostname==wrk1"}}
+	w.put(db, "")
+	if n, _ := w.m.store.Snapshot().Nodes.Get(w.m.nodeID); !slices.Equal(homes.Marked(n), []string{"filled"}) {
+		t.Errorf("the node is marked with %q", homes.Marked(n))
+	}
+}
+
 func TestData_AMountIsNeitherDroppedNorRenamed(t *testing.T) {
 	for data, m := range map[string]mount.Mount{
 		"pg":               named("pg"),

@@ -27,25 +27,35 @@ func (a *API) listHolders(w http.ResponseWriter, r *http.Request) error {
 
 // Holders asks the nodes which of them have local volumes with these names.
 func (a *API) Holders(ctx context.Context, s *store.Snapshot, names []string) api.VolumeHolders {
-	answers := remote.Each(slices.Collect(s.Nodes.All()), func(n *object.Node) (map[string]localVolume, error) {
-		if !volumes.Up(s, n.ID) {
-			return nil, remote.ErrNoAnswer
-		}
-		return a.localOn(ctx, s, n.ID)
-	})
-	reply := api.VolumeHolders{Nodes: map[string][]string{}}
-	for _, answer := range answers {
-		n, local := answer.Node, answer.Value // local is nil if the node does not answer
-		if local == nil {
-			reply.Unheard = append(reply.Unheard, n.ID)
-		}
+	local, unheard := a.localOnAll(ctx, s)
+	reply := api.VolumeHolders{Nodes: map[string][]string{}, Unheard: unheard}
+	for n := range s.Nodes.All() {
 		for _, name := range names {
-			_, reported := local[name]
-			recorded := local == nil && slices.Contains(homes.Marked(n), name)
+			_, reported := local[n.ID][name]
+			recorded := local[n.ID] == nil && slices.Contains(homes.Marked(n), name)
 			if reported || recorded {
 				reply.Nodes[name] = append(reply.Nodes[name], n.ID)
 			}
 		}
 	}
 	return reply
+}
+
+// localOnAll returns the local volumes of each node, and the nodes that are down or do not answer.
+func (ed *Editor) localOnAll(ctx context.Context, s *store.Snapshot) (local map[string]map[string]localVolume, unheard []string) {
+	answers := remote.Each(slices.Collect(s.Nodes.All()), func(n *object.Node) (map[string]localVolume, error) {
+		if !volumes.Up(s, n.ID) {
+			return nil, remote.ErrNoAnswer
+		}
+		return ed.localOn(ctx, s, n.ID)
+	})
+	local = map[string]map[string]localVolume{}
+	for _, answer := range answers {
+		if answer.Value == nil {
+			unheard = append(unheard, answer.Node.ID)
+		} else {
+			local[answer.Node.ID] = answer.Value
+		}
+	}
+	return local, unheard
 }
