@@ -162,7 +162,7 @@ func New(c Config) (*API, error) {
 	a.parts.guard = &hostaccess.Guard{Router: a.Router, Swarm: c.Swarm, State: a.State, Nodes: a.Nodes, Networks: c.Networks, Volumes: c.Volumes}
 	a.SwarmVolumes = &volumeapi.API{
 		Editor: &volumeapi.Editor{State: a.State, Nodes: a.Nodes, Local: c.Volumes, Backups: c.VolumeBackups},
-		Router: a.Router, DataDirs: c.VolumeDataDirs, Discard: c.DiscardDataDir, Prepare: c.PrepareDataDir, ChooseHome: c.ChooseHome,
+		Router: a.Router, Containers: c.Containers, DataDirs: c.VolumeDataDirs, Discard: c.DiscardDataDir, Prepare: c.PrepareDataDir, ChooseHome: c.ChooseHome,
 	}
 	a.addSkep(&c)
 	a.addHost(&c)

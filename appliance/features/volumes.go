@@ -33,7 +33,7 @@ type Volumes struct {
 func (Volumes) Extend(a *engine.API) engine.Extension {
 	return engine.Extension{
 		Routes:     slices.Concat(a.SwarmVolumes.Routes(), a.Folders.Routes()),
-		PeerRoutes: append(a.Folders.PeerRoutes(), a.SwarmVolumes.PeerRoute()),
+		PeerRoutes: append(a.Folders.PeerRoutes(), a.SwarmVolumes.PeerRoute(), a.SwarmVolumes.TaskVolumesRoute()),
 		Steps:      []pipeline.Step{a.SwarmVolumes.Step(), a.SwarmVolumes.ImplicitStep(a.DeclaredVolumes)},
 		Problems:   volumecheck.Problems,
 	}

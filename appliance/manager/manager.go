@@ -13,6 +13,7 @@ import (
 
 	"skep/appliance/manager/addresses"
 	"skep/appliance/manager/allocator"
+	"skep/appliance/manager/anonymous"
 	"skep/appliance/manager/dispatcher"
 	"skep/appliance/manager/enforcer"
 	"skep/appliance/manager/keys"
@@ -91,6 +92,7 @@ func (m *Manager) Run(ctx context.Context) error {
 		OnStore("allocator", func(ctx context.Context, s store.Proposer) error { return allocator.Run(ctx, s, m.cfg.Routed) }),
 		OnStore("scheduler", func(ctx context.Context, s store.Proposer) error { return scheduler.Run(ctx, s, m.cfg.Scheduled) }),
 		OnStore("enforcer", enforcer.Run),
+		OnStore("anonymous volumes", anonymous.Run),
 		OnStore("reaper", reaper.Run),
 		OnStore("rebalancer", rebalancer.Run),
 		OnStore("format level", func(ctx context.Context, s store.Proposer) error {

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -145,6 +146,16 @@ func (s *Store) Rootfs(ctx context.Context, ref string) (Rootfs, error) {
 		s.delivered.Store(digest.Digest(fs.ID), nil)
 	}
 	return fs, err
+}
+
+// DeclaredVolumes returns the paths that an image of the store declares with VOLUME.
+func (s *Store) DeclaredVolumes(ctx context.Context, ref string) ([]string, error) {
+	fs, err := s.Rootfs(ctx, ref)
+	if err != nil {
+		return nil, err
+	}
+	defer fs.Release()
+	return slices.Sorted(maps.Keys(fs.Config.Volumes)), nil
 }
 
 // use returns an image of the store for a container or a build.

@@ -3,39 +3,78 @@ package tasks
 import (
 	"context"
 	"slices"
+	"time"
 
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/mount"
 
-	"skep/store/datapath"
+	"skep/exec/taskerr"
+	"skep/store/errkind"
 	"skep/store/labelspec"
 	"skep/store/object"
+	"skep/store/volumes"
 )
 
-// inherited returns the volumes of the service's last container on this node, by their paths. The new container gets
-// those that are anonymous in both. It returns nil unless the leader has said that the service has one task.
-func (c *Controller) inherited(ctx context.Context) (map[string]string, error) {
-	except, handsOn := c.a.Revision.Service.Labels[labelspec.HandsOn]
-	if !handsOn || c.a.Task.Replaces == "" {
-		return nil, nil //nolint:nilnil // no volume is inherited
+// leaderPatience is how long a task waits for the records of its anonymous volumes. The leader may be unable to create
+// them, and the task then gets local volumes.
+const leaderPatience = 30 * time.Second
+
+// anonymousVolumes returns the volumes that the task inherits, by their paths. If it would start a new local one instead,
+// it returns a temporary error that asks the leader for a swarm volume. The leader then replaces the task.
+func (c *Controller) anonymousVolumes(ctx context.Context, image string) (map[string]string, error) {
+	targets, err := c.keptTargets(ctx, image)
+	if len(targets) == 0 {
+		return nil, err
 	}
-	newestFirst, err := c.x.Containers.List(ctx, true, false)
+	inherited, err := c.inherited(ctx, targets)
 	if err != nil {
 		return nil, err
 	}
-	isGivenUp := labelspec.DataAnywhere(map[string]string{labelspec.Anywhere: except})
-	volumes := map[string]string{}
+	missing := slices.DeleteFunc(targets, func(target string) bool { return inherited[target] != "" })
+	if c.askedAt.IsZero() {
+		c.askedAt = time.Now()
+	}
+	if len(missing) > 0 && time.Since(c.askedAt) < leaderPatience {
+		return nil, errkind.Errorf(taskerr.ErrTemporary, "%s", object.AwaitsVolumes(missing))
+	}
+	return inherited, nil
+}
+
+// keptTargets returns the paths of the task's anonymous volumes that have no record, and must outlive the task. There are
+// none unless the leader has said that the service has one task.
+func (c *Controller) keptTargets(ctx context.Context, image string) ([]string, error) {
+	rev := c.a.Revision
+	except, handsOn := rev.Service.Labels[labelspec.HandsOn]
+	if !handsOn || c.x.DeclaredVolumes == nil {
+		return nil, nil
+	}
+	declared, err := c.x.DeclaredVolumes(ctx, image)
+	if err != nil {
+		return nil, err
+	}
+	isGivenUp := func(target string) bool { return volumes.IsGivenUp(rev.Service.Name, except, target) }
+	return slices.DeleteFunc(volumes.AnonymousTargets(&rev.Spec, declared), isGivenUp), nil
+}
+
+// inherited returns the volumes that the service's last container on this node has at some paths. The new container gets
+// those that are anonymous.
+func (c *Controller) inherited(ctx context.Context, targets []string) (map[string]string, error) {
+	byTarget := map[string]string{}
+	if c.a.Task.Replaces == "" {
+		return byTarget, nil
+	}
+	newestFirst, err := c.x.Containers.List(ctx, true, false)
 	i := slices.IndexFunc(newestFirst, c.isPredecessor)
 	if i < 0 {
-		return volumes, nil
+		return byTarget, err
 	}
 	for _, m := range newestFirst[i].Mounts {
-		if m.Type == mount.TypeVolume && datapath.InContainer(m.Destination) && !isGivenUp(m.Destination) {
-			volumes[m.Destination] = m.Name
+		if m.Type == mount.TypeVolume && slices.Contains(targets, m.Destination) {
+			byTarget[m.Destination] = m.Name
 		}
 	}
-	return volumes, nil
+	return byTarget, nil
 }
 
 // stopPredecessors stops the containers that still write to a volume which the task has inherited. The leader does not know of

@@ -60,6 +60,8 @@ type Controller struct {
 	heard  hearing // of Start and Wait
 	// cutOff is when a pull from another node first broke off.
 	cutOff time.Time
+	// askedAt is when the task first looked for its anonymous volumes.
+	askedAt time.Time
 	// isReached is set once [Controller.awaitPath] has succeeded.
 	isReached bool
 }
@@ -98,7 +100,7 @@ func (c *Controller) Prepare(ctx context.Context) error {
 		return err
 	}
 	markFallback(req.Labels, doubt)
-	inherited, err := c.inherited(ctx)
+	inherited, err := c.anonymousVolumes(ctx, req.Image)
 	if err != nil {
 		return err
 	}

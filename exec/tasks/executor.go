@@ -35,6 +35,8 @@ type Executor struct {
 	Logger      *slog.Logger
 	// KeptLog reads the log of a task whose container is gone. It may be nil.
 	KeptLog func(ctx context.Context, task string, q logline.Query) iter.Seq2[logline.Line, error]
+	// DeclaredVolumes returns the VOLUMEs of an image that the node has. If it is nil, no anonymous volume is kept.
+	DeclaredVolumes func(ctx context.Context, image string) ([]string, error)
 	// CheckDisk returns an error while the source of a mount is on a disk that is absent. It may be nil.
 	CheckDisk func(mount.Mount) error
 	// Resources are the generic resources of the node file.

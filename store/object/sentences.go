@@ -5,6 +5,7 @@ package object
 // may compare them. Version 1.2.0 compares the same sentences, so their wording must not change.
 
 import (
+	"encoding/json"
 	"slices"
 	"strings"
 
@@ -26,6 +27,8 @@ const (
 	errorSilent   = "it has been sent requests, and has answered none"
 	errorDoubtful = "some of its first requests have failed"
 	errorEvicted  = "assigned node no longer meets constraints"
+	// errorAwaitsVolumes is followed by a JSON array of paths.
+	errorAwaitsVolumes = "waiting for swarm volumes at "
 )
 
 // The beginnings of the errors that other packages write.
@@ -61,6 +64,21 @@ func LastWords(s swarm.TaskStatus) string {
 func MayBeMigrating(s swarm.TaskStatus) bool {
 	hasJustStarted := s.Err == "" && ServingOf(s) == ServesNotYet
 	return s.State == swarm.TaskStateStarting && (hasJustStarted || strings.HasSuffix(s.Err, MayMigrate))
+}
+
+// AwaitsVolumes returns the error of a task whose node asks for the records of its anonymous volumes, by their paths.
+func AwaitsVolumes(targets []string) string {
+	list, _ := json.Marshal(targets) // strings cannot fail
+	return errorAwaitsVolumes + string(list)
+}
+
+// AwaitedVolumes returns the paths of [AwaitsVolumes], or nil for any other status.
+func AwaitedVolumes(s swarm.TaskStatus) (targets []string) {
+	list, awaits := strings.CutPrefix(s.Err, errorAwaitsVolumes)
+	if !awaits || s.State != swarm.TaskStatePreparing || json.Unmarshal([]byte(list), &targets) != nil {
+		return nil
+	}
+	return targets
 }
 
 // ReasonOf returns the reason that the sentences of a status give. For a stored task, use [Task.Reason].

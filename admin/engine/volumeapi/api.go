@@ -26,7 +26,8 @@ type ListBackups func(ctx context.Context, node string, target []byte, volume st
 // API serves the swarm's volumes.
 type API struct {
 	*Editor
-	Router *httpapi.Router
+	Router     *httpapi.Router
+	Containers Containers
 	// DataDirs may be nil. Then the records stand in for the nodes.
 	DataDirs ListDataDirs
 	// Discard and Prepare may be nil if DataDirs is.

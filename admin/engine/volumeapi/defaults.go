@@ -90,5 +90,5 @@ func (a *API) listNotes(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	return httpapi.WriteJSON(w, http.StatusOK, httpapi.Listed(volumecheck.Notes(s, time.Now())))
+	return httpapi.WriteJSON(w, http.StatusOK, httpapi.Listed(append(volumecheck.Notes(s, time.Now()), a.unrecordedNotes(r.Context(), s)...)))
 }

@@ -176,21 +176,22 @@ func (w *Workloads) OpenContainers(ctx context.Context) (err error) {
 		return err
 	}
 	w.Tasks = &tasks.Executor{
-		Containers:    w.Containers,
-		Images:        w.images.Pulls.ForTasks(w.images.Store, w.images.Transfers),
-		Logs:          w.Containers,
-		Folders:       &fileaccess.Files{Volumes: w.Volumes},
-		CheckDisk:     w.Volumes.CheckDisk,
-		KeptLog:       w.KeptLogs.Read,
-		WasStopped:    w.Containers.WasStopped,
-		InspectAtRest: w.Containers.InspectAtRest,
-		IsAwaited:     w.Containers.IsAwaited,
-		Resources:     w.machine.Host.GenericResources(),
-		Devices:       func() devicespec.Inventory { return cdi.Read(cdi.Dirs()).Inventory },
-		Within:        link.Within,
-		Unreached:     w.unreachedNetwork,
-		LeadMesh:      w.network.Mesh.LeadTo,
-		Confined:      w.member.Membership.Rehearsal,
+		Containers:      w.Containers,
+		Images:          w.images.Pulls.ForTasks(w.images.Store, w.images.Transfers),
+		Logs:            w.Containers,
+		Folders:         &fileaccess.Files{Volumes: w.Volumes},
+		CheckDisk:       w.Volumes.CheckDisk,
+		KeptLog:         w.KeptLogs.Read,
+		WasStopped:      w.Containers.WasStopped,
+		InspectAtRest:   w.Containers.InspectAtRest,
+		IsAwaited:       w.Containers.IsAwaited,
+		Resources:       w.machine.Host.GenericResources(),
+		Devices:         func() devicespec.Inventory { return cdi.Read(cdi.Dirs()).Inventory },
+		Within:          link.Within,
+		Unreached:       w.unreachedNetwork,
+		LeadMesh:        w.network.Mesh.LeadTo,
+		Confined:        w.member.Membership.Rehearsal,
+		DeclaredVolumes: w.images.Store.DeclaredVolumes,
 		Description: func(context.Context) (swarm.NodeDescription, error) {
 			d := w.machine.Disks.Describe(w.machine.Describe(w.member.Membership.TLSInfo()))
 			if w.machine.Links.WithoutIPv4() {
