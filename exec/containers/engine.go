@@ -103,6 +103,8 @@ type Extra struct {
 	Spec string
 	// Inherited has volumes by their paths in the container. Those that are anonymous replace new anonymous ones.
 	Inherited map[string]string
+	// StandIns are the named volumes that stand for anonymous ones. Like those, they are refilled from a task's image.
+	StandIns []string
 }
 
 // File is a file that is given to a container.

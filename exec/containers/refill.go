@@ -20,7 +20,6 @@ import (
 	"skep/exec/taskerr"
 	"skep/exec/volumes"
 	"skep/store/errkind"
-	"skep/store/object"
 )
 
 // refiller refills the anonymous volumes of tasks.
@@ -53,7 +52,7 @@ func followsImage(r *record.Container, m record.Mount) bool {
 	isNoCopy := slices.ContainsFunc(r.Host.Mounts, func(given mount.Mount) bool {
 		return path.Clean(given.Target) == target && given.VolumeOptions != nil && given.VolumeOptions.NoCopy
 	})
-	isAnonymous := m.Anonymous || strings.HasPrefix(m.Volume, object.AnonymousPrefix(r.Config.Labels[labelServiceName], target)+".")
+	isAnonymous := m.Anonymous || slices.Contains(r.Extra.StandIns, m.Volume)
 	return isAnonymous && !isNoCopy
 }
 

@@ -26,9 +26,10 @@ func TestTask_GetsTheFilesOfItsImageInAnUnchangedAnonymousVolume(t *testing.T) {
 		id := strconv.Itoa(tasks)
 		r := request("exit", "0")
 		r.Image = image
-		r.Labels = map[string]string{"com.docker.swarm.task.id": id, "com.docker.swarm.service.name": "web"}
+		r.Labels = map[string]string{"com.docker.swarm.task.id": id}
 		r.HostConfig.Mounts = []mount.Mount{{Type: "volume", Source: source, Target: "/data"}, {Type: "tmpfs", Target: "/data/var/cache"}}
-		made, err := e.CreateWith(t.Context(), "web."+id, r, containers.Extra{Inherited: map[string]string{"/data": inherited}})
+		extra := containers.Extra{Inherited: map[string]string{"/data": inherited}, StandIns: []string{"web_anon.data.1"}}
+		made, err := e.CreateWith(t.Context(), "web."+id, r, extra)
 		succeed(t, err, e.StartInTurn(t.Context(), made.ID))
 		wait(t, e, made.ID)
 		for _, m := range inspect(t, e, made.ID).Mounts {

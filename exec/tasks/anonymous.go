@@ -3,6 +3,7 @@ package tasks
 import (
 	"context"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -13,7 +14,6 @@ import (
 	"skep/store/errkind"
 	"skep/store/labelspec"
 	"skep/store/object"
-	"skep/store/volumes"
 )
 
 // leaderPatience is how long a task waits for the records of its anonymous volumes. The leader may be unable to create
@@ -53,8 +53,8 @@ func (c *Controller) keptTargets(ctx context.Context, image string) ([]string, e
 	if err != nil {
 		return nil, err
 	}
-	isGivenUp := func(target string) bool { return volumes.IsGivenUp(rev.Service.Name, except, target) }
-	return slices.DeleteFunc(volumes.AnonymousTargets(&rev.Spec, declared), isGivenUp), nil
+	isGivenUp := func(target string) bool { return object.IsGivenUp(rev.Service.Name, except, target) }
+	return slices.DeleteFunc(object.AnonymousTargets(&rev.Spec, declared), isGivenUp), nil
 }
 
 // inherited returns the volumes that the service's last container on this node has at some paths. The new container gets
@@ -75,6 +75,16 @@ func (c *Controller) inherited(ctx context.Context, targets []string) (map[strin
 		}
 	}
 	return byTarget, nil
+}
+
+// standIns returns [containers.Extra.StandIns]. mounts have their templates expanded.
+func (c *Controller) standIns(mounts []mount.Mount) (names []string) {
+	for _, m := range mounts {
+		if m.Type == mount.TypeVolume && strings.HasPrefix(m.Source, object.AnonymousPrefix(c.a.Revision.Service.Name, m.Target)+".") {
+			names = append(names, m.Source)
+		}
+	}
+	return names
 }
 
 // stopPredecessors stops the containers that still write to a volume which the task has inherited. The leader does not know of

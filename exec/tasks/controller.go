@@ -114,6 +114,7 @@ func (c *Controller) Prepare(ctx context.Context) error {
 		Volumes:      grants(c.a.Task),
 		Spec:         specOf(c.a),
 		Inherited:    inherited,
+		StandIns:     c.standIns(req.HostConfig.Mounts),
 	})
 	if errdefs.IsConflict(err) || errdefs.IsAlreadyExists(err) {
 		// The name is taken if an earlier attempt has created the container. Other conflicts, such as a volume's, are failures.

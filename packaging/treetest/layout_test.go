@@ -315,16 +315,17 @@ func TestLayout_TopLevelIsFixed(t *testing.T) {
 func TestLayout_FewPlacesReadAllTasks(t *testing.T) {
 	t.Chdir(root)
 	reasons := map[string]string{
-		"admin/engine/swarmapi/tasks.go":          "a list of all",
-		"admin/exporter/recorder.go":              "when the change log does not reach back",
-		"appliance/manager/allocator/ledger.go":   "the same, and for a new leader",
-		"appliance/manager/allocator/withheld.go": "the same",
-		"appliance/manager/endpoints/state.go":    "the same",
-		"appliance/manager/reaper/reaper.go":      "the same",
-		"appliance/manager/scheduler/mirror.go":   "the same",
-		"store/fixedip/fixedip.go":                "a new task with a fixed address",
-		"appliance/manager/forecast/simulate.go":  "a forecast that a user has asked for",
-		"store/counts.go":                         "a restore",
+		"admin/engine/swarmapi/tasks.go":           "a list of all",
+		"admin/exporter/recorder.go":               "when the change log does not reach back",
+		"appliance/manager/allocator/ledger.go":    "the same, and for a new leader",
+		"appliance/manager/allocator/withheld.go":  "the same",
+		"appliance/manager/anonymous/anonymous.go": "the same",
+		"appliance/manager/endpoints/state.go":     "the same",
+		"appliance/manager/reaper/reaper.go":       "the same",
+		"appliance/manager/scheduler/mirror.go":    "the same",
+		"store/fixedip/fixedip.go":                 "a new task with a fixed address",
+		"appliance/manager/forecast/simulate.go":   "a forecast that a user has asked for",
+		"store/counts.go":                          "a restore",
 	}
 	scan := regexp.MustCompile(`\bTasks\.(All\(|Ordered\((store\.)?By)`)
 	for _, p := range packages(t) {

@@ -10,14 +10,11 @@ import (
 	"maps"
 	"path"
 	"slices"
-	"strings"
 
-	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/store"
-	"skep/store/datapath"
 	"skep/store/labelspec"
 	"skep/store/object"
 )
@@ -68,36 +65,9 @@ func AllMounts(s *store.Snapshot, service string, spec *swarm.TaskSpec) []mount.
 	return append(slices.DeleteFunc(slices.Clone(object.MountsOf(spec)), isReplaced), added...)
 }
 
-// AnonymousTargets returns the paths at which a container of spec gets an anonymous volume that may hold data. declared are
-// the VOLUMEs of its image.
-func AnonymousTargets(spec *swarm.TaskSpec, declared []string) []string {
-	isAnonymous := map[string]bool{}
-	for _, target := range declared {
-		isAnonymous[path.Clean(target)] = true
-	}
-	for _, m := range object.MountsOf(spec) {
-		isAnonymous[path.Clean(m.Target)] = object.IsAnonymous(m)
-	}
-	var options container.HostConfig
-	if c := spec.ContainerSpec; c != nil {
-		_ = labelspec.Apply(labelspec.Options(c.Labels), &container.Config{}, &options) // the API refuses a wrong label
-	}
-	return slices.DeleteFunc(slices.Sorted(maps.Keys(isAnonymous)), func(target string) bool {
-		_, inMemory := options.Tmpfs[target]
-		holdsData := datapath.InContainer(target) && !inMemory && !strings.Contains(target, "{{")
-		return !isAnonymous[target] || !holdsData
-	})
-}
-
 // KeepsAnonymous reports whether a service gets the same anonymous volume at a path in each task.
 func KeepsAnonymous(spec *swarm.ServiceSpec, target string) bool {
-	return object.HasOneTask(spec) && !IsGivenUp(spec.Name, spec.Labels[labelspec.Anywhere], target)
-}
-
-// IsGivenUp reports whether a value of [labelspec.Anywhere] lists an anonymous volume, by its path or its name.
-func IsGivenUp(service, anywhere, target string) bool {
-	isListed := labelspec.DataAnywhere(map[string]string{labelspec.Anywhere: anywhere})
-	return isListed(target) || isListed(object.AnonymousName(service, target))
+	return object.HasOneTask(spec) && !object.IsGivenUp(spec.Name, spec.Labels[labelspec.Anywhere], target)
 }
 
 // NewAnonymous returns a new record for the anonymous volume of a service at a path.

@@ -47,7 +47,7 @@ func (l imageLookup) targetsOf(ctx context.Context, spec *swarm.ServiceSpec) (ta
 			l.paths[c.Image] = append([]string{}, paths...)
 		}
 	}
-	return volumes.AnonymousTargets(&spec.TaskTemplate, l.paths[c.Image]), l.paths[c.Image] != nil
+	return object.AnonymousTargets(&spec.TaskTemplate, l.paths[c.Image]), l.paths[c.Image] != nil
 }
 
 // findAnonymous fills in.anonymous and in.returning. If it cannot read the image, the task's node asks for the volumes

@@ -112,7 +112,7 @@ func runsAlone(s *store.Snapshot, t *object.Task) bool {
 
 // isUnrecorded reports whether a volume is anonymous, should be kept, and has no record as such.
 func isUnrecorded(spec *swarm.ServiceSpec, v taskVolume) bool {
-	isAnonymous := slices.Contains(volumes.AnonymousTargets(&spec.TaskTemplate, []string{v.Target}), v.Target)
+	isAnonymous := slices.Contains(object.AnonymousTargets(&spec.TaskTemplate, []string{v.Target}), v.Target)
 	hasRecord := v.Name == object.AnonymousName(spec.Name, v.Target)
 	return isAnonymous && !hasRecord && volumes.KeepsAnonymous(spec, v.Target)
 }

@@ -59,7 +59,7 @@ func answer(s *store.Snapshot, t *object.Task, targets []string, created int, no
 		return c
 	}
 	isKept := false
-	for _, target := range volumes.AnonymousTargets(&rev.Spec, targets) {
+	for _, target := range object.AnonymousTargets(&rev.Spec, targets) {
 		if !slices.Contains(targets, target) || !volumes.KeepsAnonymous(&svc.Spec, target) {
 			continue
 		}

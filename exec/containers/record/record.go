@@ -164,6 +164,7 @@ type Extra struct {
 	Spec         string          `json:",omitempty"`
 	// Inherited is not saved: the mounts have the result.
 	Inherited map[string]string `json:"-"`
+	StandIns  []string          `json:",omitempty"`
 }
 
 func invalid(format string, args ...any) error {
