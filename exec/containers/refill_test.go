@@ -75,3 +75,17 @@ func TestTask_GetsTheFilesOfItsImageInAnUnchangedAnonymousVolume(t *testing.T) {
 		}
 	}
 }
+
+func TestRemoveKeeping_LeavesOnlyTheChosenAnonymousVolumes(t *testing.T) {
+	e := newWorld(t).engine(t)
+	r := request("exit", "0")
+	r.HostConfig.Mounts = []mount.Mount{{Type: "volume", Target: "/rows"}, {Type: "volume", Target: "/cache"}}
+	id := create(t, e, r)
+	mounts := inspect(t, e, id).Mounts
+	succeed(t, e.RemoveKeeping(t.Context(), id, func(target string) bool { return target == "/rows" }))
+	for _, m := range mounts {
+		if _, err := os.Stat(m.Source); (err == nil) != (m.Destination == "/rows") {
+			t.Errorf("the volume at %s: %v", m.Destination, err)
+		}
+	}
+}

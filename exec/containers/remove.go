@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -53,6 +54,31 @@ func (e *Engine) Remove(ctx context.Context, ref string, force, volumes bool) er
 	return e.remove(ctx, c, volumes)
 }
 
+// RemoveKeeping is [Engine.Remove] with force and volumes, but leaves the volumes at the paths for which keep is true.
+func (e *Engine) RemoveKeeping(ctx context.Context, ref string, keep func(target string) bool) error {
+	c, err := e.index.find(ref)
+	if err != nil {
+		return err
+	}
+	others := slices.DeleteFunc(slices.Clone(c.Record().Mounts), func(m record.Mount) bool { return keep(m.Point.Destination) })
+	if err = e.Remove(ctx, c.id, true, false); err == nil {
+		e.removeAnonymous(ctx, c.id, others)
+	}
+	return err
+}
+
+// removeAnonymous deletes the anonymous volumes among the mounts of a removed container, unless another one has them.
+func (e *Engine) removeAnonymous(ctx context.Context, id string, mounts []record.Mount) {
+	for _, m := range mounts {
+		if !m.Anonymous {
+			continue
+		}
+		if err := e.cfg.Volumes.RemoveAnonymous(m.Volume); err != nil && !errdefs.IsConflict(err) {
+			e.cfg.Logger.WarnContext(ctx, "could not remove an anonymous volume", "container", id[:12], "err", err)
+		}
+	}
+}
+
 // abortStart cancels a start that is under way.
 func (c *instance) abortStart() {
 	c.mu.Lock()
@@ -99,13 +125,8 @@ func (e *Engine) remove(ctx context.Context, c *instance, volumes bool) error {
 	if err := errors.Join(os.RemoveAll(e.dirs.RunDir(c.id)), e.forget(&r)); err != nil {
 		return fmt.Errorf("remove container: %w", err)
 	}
-	for _, m := range r.Mounts {
-		if !volumes || !m.Anonymous {
-			continue
-		}
-		if err := e.cfg.Volumes.RemoveAnonymous(m.Volume); err != nil && !errdefs.IsConflict(err) {
-			e.cfg.Logger.WarnContext(ctx, "could not remove an anonymous volume", "container", c.id[:12], "err", err)
-		}
+	if volumes {
+		e.removeAnonymous(ctx, c.id, r.Mounts)
 	}
 	c.mu.Lock()
 	// A wait for the removal must not return the error of an earlier start.

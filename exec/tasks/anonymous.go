@@ -11,6 +11,7 @@ import (
 	"github.com/moby/moby/api/types/mount"
 
 	"skep/exec/taskerr"
+	"skep/store/datapath"
 	"skep/store/errkind"
 	"skep/store/labelspec"
 	"skep/store/object"
@@ -35,14 +36,15 @@ func (c *Controller) anonymousVolumes(ctx context.Context, image string) (map[st
 	if c.askedAt.IsZero() {
 		c.askedAt = time.Now()
 	}
-	if len(missing) > 0 && time.Since(c.askedAt) < leaderPatience {
+	isGlobal := c.a.Task.Slot == 0 // its volumes are meant to be local
+	if len(missing) > 0 && !isGlobal && time.Since(c.askedAt) < leaderPatience {
 		return nil, errkind.Errorf(taskerr.ErrTemporary, "%s", object.AwaitsVolumes(missing))
 	}
 	return inherited, nil
 }
 
 // keptTargets returns the paths of the task's anonymous volumes that have no record, and must outlive the task. There are
-// none unless the leader has said that the service has one task.
+// none unless the leader has said that the service has one task, in all or on each node.
 func (c *Controller) keptTargets(ctx context.Context, image string) ([]string, error) {
 	rev := c.a.Revision
 	except, handsOn := rev.Service.Labels[labelspec.HandsOn]
@@ -55,6 +57,19 @@ func (c *Controller) keptTargets(ctx context.Context, image string) ([]string, e
 	}
 	isGivenUp := func(target string) bool { return object.IsGivenUp(rev.Service.Name, except, target) }
 	return slices.DeleteFunc(object.AnonymousTargets(&rev.Spec, declared), isGivenUp), nil
+}
+
+// removeContainer removes the task's container. A volume that its successor would inherit stays, because it has the only
+// copy of its data if that successor runs on another node, or if there is none.
+func (c *Controller) removeContainer(ctx context.Context) error {
+	rev := c.a.Revision
+	except, handsOn := rev.Service.Labels[labelspec.HandsOn]
+	if !handsOn {
+		return c.x.Containers.Remove(ctx, c.name, true, true)
+	}
+	return c.x.Containers.RemoveKeeping(ctx, c.name, func(target string) bool {
+		return datapath.InContainer(target) && !object.IsGivenUp(rev.Service.Name, except, target)
+	})
 }
 
 // inherited returns the volumes that the service's last container on this node has at some paths. The new container gets

@@ -37,6 +37,7 @@ type Containers interface {
 	StartInTurn(ctx context.Context, ref string) error
 	Stop(ctx context.Context, ref, signal string, timeout *time.Duration) error
 	Remove(ctx context.Context, ref string, force, volumes bool) error
+	RemoveKeeping(ctx context.Context, ref string, keep func(target string) bool) error
 	Wait(ctx context.Context, ref string, until container.WaitCondition) (func(context.Context) (container.WaitResponse, error), error)
 	Inspect(ctx context.Context, ref string, size bool) (container.InspectResponse, error)
 	List(ctx context.Context, all, size bool) ([]container.Summary, error)
@@ -331,10 +332,10 @@ func (c *Controller) Shutdown(ctx context.Context) error {
 	return err
 }
 
-// Remove removes the container and its anonymous volumes.
+// Remove removes the container, and those of its anonymous volumes that need not outlive the task.
 func (c *Controller) Remove(ctx context.Context) error {
 	defer c.leaveFolders(ctx)
-	err := c.x.Containers.Remove(ctx, c.name, true, true)
+	err := c.removeContainer(ctx)
 	if errdefs.IsNotFound(err) {
 		return nil
 	}

@@ -89,8 +89,8 @@ func anonymousWarnings(s *store.Snapshot, old *object.Service, spec swarm.Servic
 		holdsData := datapath.InContainer(point.Destination) && !labelspec.DataAnywhere(spec.Labels)(point.Destination)
 		if isWritten := point.Type == mount.TypeVolume && point.RW; isWritten && !isNamed && holdsData {
 			warnings = append(warnings, warning.New(warning.AnonymousVolumeLeft, old.Spec.Name+" "+point.Destination,
-				"the next task of service %s starts without the files at %s, which are in the anonymous volume %s "+
-					"until the old task is removed from the task history ('skep service ps %[1]s' shows its node): to keep files there, mount a named volume", old.Spec.Name, point.Destination, point.Name))
+				"the next task of service %s starts without the files at %s, which stay in the anonymous volume %s "+
+					"('skep service ps %[1]s' shows its node): to keep using them, mount that volume by its name", old.Spec.Name, point.Destination, point.Name))
 		}
 	}
 	return warnings

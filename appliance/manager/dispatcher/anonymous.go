@@ -18,7 +18,8 @@ import (
 // downgrade to the previous release.
 func withAnonymous(snap *store.Snapshot, rev *object.Revision) (_ *object.Revision, variant string) {
 	svc, ok := snap.Services.Get(rev.ServiceID)
-	if !ok || !object.HasOneTask(&svc.Spec) || rev.PreDeploy || rev.Spec.ContainerSpec == nil {
+	// A global service has one task on each node, and is often a database that a constraint pins to one.
+	if !ok || !object.HasOneTask(&svc.Spec) && svc.Spec.Mode.Global == nil || rev.PreDeploy || rev.Spec.ContainerSpec == nil {
 		return rev, ""
 	}
 	sent := *rev
