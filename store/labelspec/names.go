@@ -357,6 +357,10 @@ const (
 	// SharedByUser is `true` if a user has set the volume's option `shared`. Deployments then do not change that option.
 	// Set by: `skep volume update`
 	SharedByUser = "skep.shared-by-user"
+	// SharedByServices is `true` if Skep has set the volume's option `shared` for the services that mount it. Other
+	// services then may not write to it.
+	// Set by: Skep
+	SharedByServices = "skep.shared-by-services"
 	// Scratch marks a temporary volume in which a backup is verified. The value is the name of the backed-up volume.
 	// Set by: Skep
 	// See: docs/backups.md

@@ -5,14 +5,16 @@ package volumes
 //
 // A deploy allows the same without opening the volume to other services. It lists each service's fellow writers, its
 // partners, in a label, and this file infers the option shared from those labels. Without such a label, the
-// services of the volume's stack are partners. Only if a user sets shared explicitly, or lists the volume in
+// services of one stack are partners. Only if a user sets shared explicitly, or lists the volume in
 // [labelspec.Shared], may any task write, including two tasks of one slot. A [Claim] is one service's mount of a volume.
 
 import (
 	"maps"
+	"path"
 	"slices"
 
 	"github.com/moby/moby/api/types/mount"
+	"github.com/moby/moby/api/types/swarm"
 
 	"skep/store"
 	"skep/store/labelspec"
@@ -39,7 +41,18 @@ func Inferred(v *object.Volume, svc *object.Service, m *mount.Mount) bool {
 	stack := v.Labels[StackLabel]
 	ofFolder := v.Labels[labelspec.Folder] != "" || v.Labels[labelspec.File] != ""
 	sameStack := stack != "" && stack == svc.Spec.Labels[StackLabel]
-	return sameStack && (ofFolder || optionsIn(m)["shared"] == "")
+	isSetBySkep := sameStack || v.Labels[labelspec.SharedByServices] != ""
+	return isSetBySkep && (ofFolder || optionsIn(m)["shared"] == "")
+}
+
+// ShareAmongServices sets the option shared of v on behalf of a service, in such a way that it counts as [Inferred].
+func ShareAmongServices(v *object.Volume, by *swarm.ServiceSpec) {
+	v.Options = maps.Collect(maps.All(v.Options))
+	v.Options["shared"] = "true"
+	if stack := v.Labels[StackLabel]; stack == "" || stack != by.Labels[StackLabel] {
+		v.Labels = maps.Collect(maps.All(v.Labels))
+		v.Labels[labelspec.SharedByServices] = "true"
+	}
 }
 
 // StopsFirst returns the name of a volume that forces svc to be updated in the order stop-first, or "".
@@ -74,11 +87,17 @@ func isListedShared(svc *object.Service, name string, m *mount.Mount) bool {
 
 // AllowWriters tells a user how to let several tasks of svc write to a volume or directory.
 func AllowWriters(s *store.Snapshot, svc *object.Service, name string) string {
-	if v := Named(s, name); v != nil && v.Labels[labelspec.Anonymous] != "" {
-		_, target := labelspec.AnonymousOf(v.Labels)
-		return "give it the label " + labelspec.AddAnywhere(svc.Spec.Labels, target) + " if each task may start with an empty volume there"
+	for _, use := range UsesIn(s, svc, 1) {
+		if use.Name == name && isAnonymousUse(svc, use) {
+			return "give it the label " + labelspec.AddAnywhere(svc.Spec.Labels, path.Clean(use.Mount.Target)) + " if each task may start with an empty volume there"
+		}
 	}
 	return "give it the label " + labelspec.AddShared(svc.Spec.Labels, name) + " if its tasks can safely share their files"
+}
+
+// isAnonymousUse reports whether a use of the first slot stands for an anonymous volume, which Skep or a deploy has named.
+func isAnonymousUse(svc *object.Service, use Use) bool {
+	return use.Name == object.AnonymousName(svc.Spec.Name, use.Mount.Target)
 }
 
 // SecondWriter returns a swarm volume to which the only task of old writes, and which next still mounts, or "". An
@@ -89,10 +108,16 @@ func SecondWriter(s *store.Snapshot, old, next *object.Service) string {
 		wroteBefore := slices.ContainsFunc(before, func(u Use) bool { return u.Name == use.Name && !u.Mount.ReadOnly })
 		partners, _ := PartnersOf(old, use.Name)
 		hadReplicas := slices.Contains(partners, old.Spec.Name)
-		if !wroteBefore || hadReplicas || BySlot(use.Mount) || !hasOneWriterInSlot(next, use) {
+		if !wroteBefore || hadReplicas || !hasOneWriterInSlot(next, use) {
 			continue
 		}
-		if use.Volume.Labels[labelspec.Anonymous] == "" || MayHaveData(use.Volume) {
+		if BySlot(use.Mount) {
+			// A user who puts the slot into a name expects more replicas, but a deploy does so unasked for an anonymous volume.
+			hasData := use.Volume.Home != "" && use.Volume.Vacant == 0
+			if isAnonymousUse(next, use) && hasData && !labelspec.DataAnywhere(next.Spec.Labels)(path.Clean(use.Mount.Target)) {
+				return use.Name
+			}
+		} else if use.Volume.Labels[labelspec.Anonymous] == "" || MayHaveData(use.Volume) {
 			return use.Name
 		}
 	}
@@ -134,7 +159,7 @@ func (d *declaration) share(e *Edit, c Claim) error {
 	for _, o := range others {
 		theirs, theyList := PartnersOf(o.Service, c.Name)
 		// The services of a file are updated one after the other, so it is enough that either lists the other.
-		weAllow := saysShared || slices.Contains(partners, o.Service.Spec.Name) || !listed && !theyList && inStackOf(e.New, c, o)
+		weAllow := saysShared || slices.Contains(partners, o.Service.Spec.Name) || !listed && !theyList && inOneStack(c, o)
 		theyAllow := slices.Contains(theirs, c.Service.Spec.Name) || slices.Contains(theirs, labelspec.Anybody) || isListedShared(o.Service, o.Name, o.Mount)
 		usesPartners := listed || theyList || OptionsOf(e.New).Shared && Inferred(e.New, o.Service, o.Mount)
 		eitherAllows := weAllow || theyAllow
@@ -147,22 +172,29 @@ func (d *declaration) share(e *Edit, c Claim) error {
 	}
 	options := maps.Collect(maps.All(e.New.Options))
 	// A client that lists no partners sends the services of its file one by one, so the stack stands for the file.
-	hasFellow := slices.ContainsFunc(d.others[c.Name], func(o Claim) bool { return inStackOf(e.New, c, o) && (writes(o) || concurrent(c) > 1) })
+	hasFellow := slices.ContainsFunc(d.others[c.Name], func(o Claim) bool { return inOneStack(c, o) && (writes(o) || concurrent(c) > 1) })
+	isOnlyWriter := len(others) == 0 && concurrent(c) == 1
 	switch {
-	case byLabel, listed && len(partners)+len(others) > 0, !listed && hasFellow && options["shared"] == "":
+	case !listed && (byLabel && options["shared"] != "true" || hasFellow && options["shared"] == ""):
+		ShareAmongServices(e.New, &c.Service.Spec)
+		return nil
+	case byLabel, listed && len(partners)+len(others) > 0:
 		options["shared"] = "true"
 	case listed:
 		delete(options, "shared")
+	case e.New.Labels[labelspec.SharedByServices] != "" && isOnlyWriter && !sharedByMount:
+		delete(options, "shared") // the services for which it was set are gone
+		delete(e.New.Labels, labelspec.SharedByServices)
 	default:
 		return nil
 	}
 	return e.SetOptions(options)
 }
 
-// inStackOf reports whether two claims come from the stack that has created v.
-func inStackOf(v *object.Volume, a, b Claim) bool {
-	stack := v.Labels[StackLabel]
-	return stack != "" && stack == a.Service.Spec.Labels[StackLabel] && stack == b.Service.Spec.Labels[StackLabel]
+// inOneStack reports whether two claims come from one stack. The volume may be external, or adopted.
+func inOneStack(a, b Claim) bool {
+	stack := a.Service.Spec.Labels[StackLabel]
+	return stack != "" && stack == b.Service.Spec.Labels[StackLabel]
 }
 
 // NoteShared is called after a user has set or removed the option shared by hand. If the volume is now shared and
@@ -174,6 +206,7 @@ func (e *Edit) NoteShared(claims []Claim) {
 	}
 	labels := maps.Collect(maps.All(e.New.Labels))
 	delete(labels, labelspec.SharedByUser)
+	delete(labels, labelspec.SharedByServices)
 	ofStack := labels[StackLabel] != "" || slices.ContainsFunc(claims, listed)
 	if OptionsOf(e.New).Shared && ofStack {
 		labels[labelspec.SharedByUser] = "true"
