@@ -2,7 +2,10 @@ package hostapi
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"io"
+	"os"
 	"path"
 	"slices"
 	"strings"
@@ -19,16 +22,19 @@ import (
 // elsewhereTimeout is how long the creation of a container waits for the managers.
 const elsewhereTimeout = 2 * time.Second
 
-// checkTwins refuses a container that would get a new, empty volume in place of a service's volume on another node. If
-// such a twin exists already, it returns a warning.
+// checkTwins refuses a container that would get an empty volume in place of a service's volume on another node. If
+// such a twin has files, which the user may be after, it returns a warning.
 func (a *ContainerAPI) checkTwins(ctx context.Context, req container.CreateRequest) (warnings []string, _ error) {
-	var local, missing []string
+	var local, missing, empty []string
 	for _, name := range slices.DeleteFunc(plainVolumes(req.HostConfig), labelspec.DataAnywhere(req.Labels)) {
 		switch v, err := a.Volumes.Inspect(ctx, name); {
 		case errdefs.IsNotFound(err):
 			missing = append(missing, name)
 		case v.Driver == "local" && len(v.Options) == 0: // with options, it may be a share that all nodes mount
 			local = append(local, name)
+			if IsEmptyDir(v.Mountpoint) {
+				empty = append(empty, name)
+			}
 		}
 	}
 	local = append(local, missing...)
@@ -43,7 +49,7 @@ func (a *ContainerAPI) checkTwins(ctx context.Context, req container.CreateReque
 			strings.Join(missing, ", "))}, nil
 	}
 	for _, name := range elsewhere {
-		if slices.Contains(missing, name) {
+		if slices.Contains(missing, name) || slices.Contains(empty, name) {
 			return nil, errkind.Errorf(errdefs.ErrConflict, "the data of volume %s is on another node, and the container would get an empty volume of that name: "+
 				"run it on the node of the service's task, or give it the label %s", name, labelspec.AddAnywhere(req.Labels, name))
 		}
@@ -51,6 +57,17 @@ func (a *ContainerAPI) checkTwins(ctx context.Context, req container.CreateReque
 			"which stays here until you remove it: to reach the data, run the container on the node of the service's task", name))
 	}
 	return warnings, nil
+}
+
+// IsEmptyDir reports whether dir is a directory that can be read, and has no entries.
+func IsEmptyDir(dir string) bool {
+	f, err := os.Open(dir)
+	if err != nil {
+		return false
+	}
+	defer func() { _ = f.Close() }()
+	_, err = f.Readdirnames(1)
+	return errors.Is(err, io.EOF)
 }
 
 // plainVolumes returns the names of the volumes that a container mounts with the driver local, and without options.

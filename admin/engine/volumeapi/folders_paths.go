@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 
 	"skep/admin/api"
+	"skep/admin/engine/hostapi"
 	"skep/admin/engine/httpapi"
 	"skep/exec/dockerpath"
 )
@@ -54,7 +55,7 @@ func existingPaths(docker dockerpath.Node, paths []string) (reply api.HostPaths)
 		reply.Existing = append(reply.Existing, path)
 		if !info.IsDir() {
 			reply.Files = append(reply.Files, path)
-		} else if isEmptyDir(mounted) {
+		} else if hostapi.IsEmptyDir(mounted) {
 			reply.Empty = append(reply.Empty, path)
 		}
 	}

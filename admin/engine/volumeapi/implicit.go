@@ -14,6 +14,7 @@ import (
 	"sync"
 
 	"github.com/moby/moby/api/types/mount"
+	"github.com/moby/moby/api/types/swarm"
 
 	"skep/admin/engine/pipeline"
 	"skep/store"
@@ -126,7 +127,7 @@ func (in *implicit) create(tx *store.Tx, v *object.Volume) {
 		return
 	}
 	if slices.ContainsFunc(claims, func(o volumes.Claim) bool { return o.Service.ID != in.change.ID() && !o.Mount.ReadOnly }) {
-		v.Options = map[string]string{"shared": "true"}
+		volumes.ShareAmongServices(v, in.change.Spec)
 	}
 	tx.Create(v)
 	in.created++
@@ -173,9 +174,12 @@ func (in *implicit) leadToLocal(tx *store.Tx) {
 	var names []string
 	for _, id := range slices.Sorted(maps.Keys(in.local)) {
 		n, isMember := s.Nodes.Get(id)
-		if filled := in.filledByHand(s, id); isMember && len(filled) > 0 && (home == nil || !placement.Allows(home) && placement.Allows(n)) {
+		if filled := in.madeByHand(s, id, false); isMember && len(filled) > 0 && (home == nil || !placement.Allows(home) && placement.Allows(n)) {
 			home, names = n, filled
 		}
+	}
+	if home == nil {
+		home, names = in.createdByHand(s, placement)
 	}
 	if home == nil {
 		return
@@ -185,10 +189,28 @@ func (in *implicit) leadToLocal(tx *store.Tx) {
 	}
 }
 
-// filledByHand returns the service's new volumes in which a node has files that the swarm does not know of.
-func (in *implicit) filledByHand(s *store.Snapshot, node string) (names []string) {
+// createdByHand returns the only node that has some of the service's volumes without files, as after 'docker volume
+// create', if the task can run there. On another node the task would get a twin, and the user would back up the empty one.
+func (in *implicit) createdByHand(s *store.Snapshot, placement object.Placement) (home *object.Node, names []string) {
+	for id := range in.local {
+		n, isMember := s.Nodes.Get(id)
+		empty := in.madeByHand(s, id, true)
+		if !isMember || len(empty) == 0 {
+			continue
+		}
+		if home != nil || !placement.Allows(n) || n.Spec.Availability != swarm.NodeAvailabilityActive {
+			return nil, nil
+		}
+		home, names = n, empty
+	}
+	return home, names
+}
+
+// madeByHand returns those of the service's new volumes that a node has without the swarm's knowledge, and that are or
+// are not empty.
+func (in *implicit) madeByHand(s *store.Snapshot, node string, isEmpty bool) (names []string) {
 	for _, m := range in.named {
-		if v, has := in.local[node][m.Source]; !has || v.Empty || v.Mounted {
+		if v, has := in.local[node][m.Source]; !has || v.Empty != isEmpty || v.Mounted {
 			continue
 		}
 		isMarked := slices.ContainsFunc(slices.Collect(s.Nodes.All()), func(n *object.Node) bool { return slices.Contains(homes.Marked(n), m.Source) })

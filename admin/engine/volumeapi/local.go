@@ -2,10 +2,7 @@ package volumeapi
 
 import (
 	"context"
-	"errors"
-	"io"
 	"net/http"
-	"os"
 	"slices"
 	"time"
 
@@ -13,6 +10,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"skep/admin"
+	"skep/admin/engine/hostapi"
 	"skep/admin/engine/httpapi"
 	"skep/admin/engine/remote"
 	"skep/store"
@@ -55,20 +53,10 @@ func (ed *Editor) localHere(ctx context.Context) (map[string]localVolume, error)
 	byName := map[string]localVolume{}
 	for _, v := range list {
 		if mounted := len(v.Options) > 0; v.Driver != object.VolumeDriver {
-			byName[v.Name] = localVolume{Empty: !mounted && isEmptyDir(v.Mountpoint), Mounted: mounted}
+			byName[v.Name] = localVolume{Empty: !mounted && hostapi.IsEmptyDir(v.Mountpoint), Mounted: mounted}
 		}
 	}
 	return byName, nil
-}
-
-func isEmptyDir(dir string) bool {
-	f, err := os.Open(dir)
-	if err != nil {
-		return false
-	}
-	defer func() { _ = f.Close() }()
-	_, err = f.Readdirnames(1)
-	return errors.Is(err, io.EOF)
 }
 
 func (ed *Editor) localOn(ctx context.Context, s *store.Snapshot, node string) (map[string]localVolume, error) {
