@@ -254,7 +254,7 @@ func TestData_AConstraintMayJoinDataThatIsSplit(t *testing.T) {
 	db := withMounts("db", 1, named("old"))
 	w.put(db, "")
 	w.runHere("db")
-	w.put(withMounts("web", 1, named("old")), "")
+	w.put(withImage(withMounts("web", 1, named("old")), "other"), "")
 	web := w.stored("web")
 	w.m.store.Write(t, func(tx *store.Tx) {
 		tx.Create(&object.Task{ID: "t", ServiceID: web.ID, SpecVersion: web.SpecVersion, Slot: 1, NodeID: "wrk1id", RunningSince: 1})

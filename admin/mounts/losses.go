@@ -27,7 +27,7 @@ import (
 func outline(p *compose.Project, s *types.ServiceConfig) *swarm.ServiceSpec {
 	c := &swarm.ContainerSpec{}
 	for _, v := range s.Volumes {
-		m := mount.Mount{Type: mount.Type(v.Type), Source: v.Source, Target: v.Target}
+		m := mount.Mount{Type: mount.Type(v.Type), Source: v.Source, Target: v.Target, ReadOnly: v.ReadOnly}
 		if m.Type == mount.TypeVolume && v.Source != "" {
 			m.Source = VolumeOf(p, v)
 			m.VolumeOptions = &mount.VolumeOptions{Subpath: cmp.Or(v.Volume, &types.ServiceVolumeVolume{}).Subpath}

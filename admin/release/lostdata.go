@@ -74,7 +74,7 @@ type Succession struct {
 
 // FormerMounts returns the mounts that a wanted service has before the deploy. A new service may be a renamed
 // one. For it, the result has the mounts of the running services that have the same image and are no longer
-// in the file, but only at targets that the new service mounts, too.
+// in the file, but only at targets that the new service mounts, too, and their anonymous volumes.
 func (s Succession) FormerMounts(spec *swarm.ServiceSpec) (mounts []mount.Mount) {
 	if live, runs := s.Running[spec.Name]; runs {
 		return append(s.hiddenAnonymous(&live, spec), mountsOf(&live)...)
@@ -90,21 +90,54 @@ func (s Succession) FormerMounts(spec *swarm.ServiceSpec) (mounts []mount.Mount)
 				mounts = append(mounts, old)
 			}
 		}
+		mounts = append(mounts, s.anonymousOf(&live)...)
 	}
 	return mounts
 }
 
-// hiddenAnonymous returns the mounts of the swarm volumes that keep the anonymous volumes of a running service, and in
-// whose place spec mounts something else.
-func (s Succession) hiddenAnonymous(live, spec *swarm.ServiceSpec) (mounts []mount.Mount) {
-	for _, m := range mountsOf(spec) {
-		name := object.AnonymousName(spec.Name, m.Target)
-		isKept := object.IsAnonymous(m) || strings.ReplaceAll(m.Source, "{{.Task.Slot}}", "1") == name
-		if s.Volumes[name][labelspec.Anonymous] != "" && !isKept && PlaceAt(live, m.Target) == (Place{}) {
-			mounts = append(mounts, mount.Mount{Type: mount.TypeVolume, Source: name, Target: m.Target})
+// anonymousOf returns the mounts of the swarm volumes that keep the anonymous volumes of a running service.
+func (s Succession) anonymousOf(live *swarm.ServiceSpec) (mounts []mount.Mount) {
+	for name, labels := range s.Volumes {
+		if service, target := labelspec.AnonymousOf(labels); service == live.Name && PlaceAt(live, target) == (Place{}) {
+			mounts = append(mounts, mount.Mount{Type: mount.TypeVolume, Source: name, Target: target})
 		}
 	}
+	slices.SortFunc(mounts, func(a, b mount.Mount) int { return cmp.Compare(a.Target, b.Target) })
 	return mounts
+}
+
+// hiddenAnonymous returns those of [Succession.anonymousOf] in whose place spec mounts something else.
+func (s Succession) hiddenAnonymous(live, spec *swarm.ServiceSpec) []mount.Mount {
+	return slices.DeleteFunc(s.anonymousOf(live), func(old mount.Mount) bool {
+		return !slices.ContainsFunc(mountsOf(spec), func(m mount.Mount) bool {
+			isKept := object.IsAnonymous(m) || strings.ReplaceAll(m.Source, "{{.Task.Slot}}", "1") == old.Source
+			return path.Clean(m.Target) == old.Target && !isKept
+		})
+	})
+}
+
+// Covered returns the innermost of the former mounts of a service in which m, a new mount for data, would hide a directory.
+func Covered(former []mount.Mount, m mount.Mount) (outer mount.Mount, covers bool) {
+	target := path.Clean(m.Target)
+	for _, old := range former {
+		if path.Clean(old.Target) == target {
+			return outer, false // whatever is below has been hidden before
+		}
+		if isAbove := strings.HasPrefix(target, path.Clean(old.Target)+"/"); isAbove && len(old.Target) > len(outer.Target) {
+			outer = old
+		}
+	}
+	// A read-only mount is usually a configuration file. A VOLUME of the image has always been a mount, if without a name.
+	isForData := !m.ReadOnly && PlaceOf(m) != Place{} && !strings.Contains(m.Source, "_anon.")
+	hadData := !outer.ReadOnly && PlaceOf(outer) != Place{}
+	return outer, isForData && hadData && PlaceOf(m) != placeBelow(outer, target)
+}
+
+// placeBelow returns the place of a path in the container that is below the target of m.
+func placeBelow(m mount.Mount, target string) Place {
+	at := PlaceOf(m)
+	at.Path = path.Join(at.Path, strings.TrimPrefix(target, path.Clean(m.Target)+"/"))
+	return at
 }
 
 // hasSameImage reports whether a running service and a wanted one use the same image repository. An image that is built
@@ -134,13 +167,22 @@ type Loss struct {
 	Before, Now Place
 	// MovedTo is set if the service still mounts the data, but at this other target.
 	MovedTo string
+	// IsAnonymous is set if the file does not name the volume with the data.
+	IsAnonymous bool
 }
+
+// MountByName tells a user how to keep the data of an anonymous volume.
+const MountByName = "mount that volume by its name, in a stack as an external volume"
 
 // Losses returns the mounts, of all wanted services, whose data the deploy would take out of reach.
 func (s Succession) Losses() (losses []Loss) {
 	for i := range s.Wanted {
 		spec := &s.Wanted[i]
-		losses = append(losses, lossesOf(s.Stack, s.FormerMounts(spec), spec)...)
+		former := s.FormerMounts(spec)
+		losses = slices.Concat(losses, lossesOf(s.Stack, former, spec), coveredIn(s.Stack, former, spec))
+	}
+	for i, l := range losses {
+		losses[i].IsAnonymous = s.Volumes[l.Before.Volume][labelspec.Anonymous] != ""
 	}
 	return losses
 }
@@ -169,6 +211,18 @@ func lossesOf(stack string, former []mount.Mount, spec *swarm.ServiceSpec) (loss
 	return losses
 }
 
+// coveredIn returns the directories in the former mounts of one service that new mounts of spec would hide.
+func coveredIn(stack string, former []mount.Mount, spec *swarm.ServiceSpec) (losses []Loss) {
+	isAnywhere := labelspec.DataAnywhere(spec.Labels)
+	for _, m := range mountsOf(spec) {
+		target := path.Clean(m.Target)
+		if outer, covers := Covered(former, m); covers && !isAnywhere(outer.Source) && !isAnywhere(target) {
+			losses = append(losses, Loss{Service: strings.TrimPrefix(spec.Name, stack+"_"), Target: target, Before: placeBelow(outer, target), Now: PlaceOf(m)})
+		}
+	}
+	return losses
+}
+
 func (l Loss) String() string {
 	instead := fmt.Sprintf("would get %s there", l.Now)
 	switch {
@@ -176,6 +230,9 @@ func (l Loss) String() string {
 		instead = "would have it at " + l.MovedTo
 	case l.Now == Place{}:
 		instead = "would no longer mount it"
+	}
+	if l.IsAnonymous {
+		instead += " (to keep it, " + MountByName + ")"
 	}
 	return fmt.Sprintf("%s has its data at %s in %s, and %s", l.Service, l.Target, l.Before, instead)
 }

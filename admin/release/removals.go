@@ -57,7 +57,8 @@ func conflictingResources(spec *swarm.ServiceSpec, holder *swarm.Service) (names
 		}
 	}
 	for _, own := range mountsOf(spec) {
-		if slices.ContainsFunc(mountsOf(&holder.Spec), func(other mount.Mount) bool { return shareWrites(own, other) }) {
+		isHoldersAnonymous := own.Source == object.AnonymousName(holder.Spec.Name, own.Target) // its spec does not name that volume
+		if isHoldersAnonymous || slices.ContainsFunc(mountsOf(&holder.Spec), func(other mount.Mount) bool { return shareWrites(own, other) }) {
 			names = append(names, "mount "+own.Source)
 		}
 	}

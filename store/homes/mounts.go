@@ -51,10 +51,18 @@ func DataOf(s *store.Snapshot, svc *object.Service, m mount.Mount) string {
 		}
 		return m.Source
 	}
-	if m.ReadOnly || !Exclusive(svc, name) {
+	if isOwn := Exclusive(svc, name) || svc.Spec.Mode.Global != nil; m.ReadOnly || !isOwn {
 		return ""
 	}
 	return name
+}
+
+// CanAdopt reports whether one of the [Volumes] of a spec can become a swarm volume. A directory cannot, and neither can a
+// volume with mount options or that of a global service.
+func CanAdopt(spec *swarm.ServiceSpec, volume string) bool {
+	return !object.IsGlobal(spec.Mode) && slices.ContainsFunc(object.MountsOf(&spec.TaskTemplate), func(m mount.Mount) bool {
+		return m.Type == mount.TypeVolume && m.Source == volume && !object.HasDriverOptions(m)
+	})
 }
 
 // dataOf returns the volume name or the path under which a node keeps the data of a mount. It returns "" if the data is

@@ -71,10 +71,9 @@ func (sh *Sharing) add(svc *object.Service) {
 // shared returns the volume name or path under which other services can mount the data of a mount, or "" if the mount
 // does not count as shared local data.
 func (sh *Sharing) shared(svc *object.Service, m mount.Mount) string {
-	name, o := dataOf(m), m.VolumeOptions
-	hasOptions := o != nil && o.DriverConfig != nil && len(o.DriverConfig.Options) > 0
+	name := dataOf(m)
 	switch {
-	case name == "", hasOptions, labelspec.DataAnywhere(svc.Spec.Labels)(name):
+	case name == "", object.HasDriverOptions(m), labelspec.DataAnywhere(svc.Spec.Labels)(name):
 		return ""
 	case m.Type == mount.TypeBind && !single(svc): // see [followed]
 		return ""

@@ -30,9 +30,13 @@ func IsAnonymousName(name string) bool {
 // IsAnonymous reports whether a mount asks for a writable volume without a name. With options of a driver, it may be a
 // network share instead.
 func IsAnonymous(m mount.Mount) bool {
+	return m.Type == mount.TypeVolume && m.Source == "" && !m.ReadOnly && !HasDriverOptions(m)
+}
+
+// HasDriverOptions reports whether a mount gives options to the driver of its volume.
+func HasDriverOptions(m mount.Mount) bool {
 	o := m.VolumeOptions
-	hasOptions := o != nil && o.DriverConfig != nil && len(o.DriverConfig.Options) > 0
-	return m.Type == mount.TypeVolume && m.Source == "" && !m.ReadOnly && !hasOptions
+	return o != nil && o.DriverConfig != nil && len(o.DriverConfig.Options) > 0
 }
 
 var (

@@ -9,9 +9,12 @@ import (
 
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/mount"
+	"github.com/moby/moby/api/types/registry"
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/admin/engine/pipeline"
+	"skep/admin/engine/swarmstate"
+	"skep/admin/release"
 	"skep/store/errkind"
 	"skep/store/homes"
 	"skep/store/labelspec"
@@ -26,7 +29,7 @@ func (a *API) dataStep() pipeline.Step {
 		if c.Is(pipeline.Rollback) {
 			return checkRollback(c)
 		}
-		return cmp.Or(checkMountsKept(c), checkWriterAdded(c), a.checkRenamed(ctx, c), checkDataReachable(c), checkCommonNode(c))
+		return cmp.Or(checkMountsKept(c), a.checkAnonymousLeft(ctx, c), checkWriterAdded(c), a.checkTwins(ctx, c), checkDataReachable(c), checkCommonNode(c))
 	}}
 }
 
@@ -34,21 +37,75 @@ func refuseUnlessAnywhere(c *pipeline.Change, data, format string, args ...any) 
 	return errkind.Errorf(errdefs.ErrFailedPrecondition, "%s, or give the service the label %s if its tasks may start without that data", fmt.Sprintf(format, args...), labelspec.AddAnywhere(c.Spec.Labels, data))
 }
 
-// checkMountsKept refuses a request that drops or replaces a mount with data. A deploy compares the mounts of its whole
-// stack before it plans, and has --allow-empty.
+// declaredPaths returns the paths that the image of spec is known to declare with VOLUME.
+func (a *API) declaredPaths(ctx context.Context, spec *swarm.ServiceSpec, auth *registry.AuthConfig) []string {
+	if a.DeclaredVolumes == nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, LookupTimeout)
+	defer cancel()
+	paths, _ := a.DeclaredVolumes(ctx, ContainerOf(*spec).Image, auth) // an outage of its registry must refuse no change
+	return paths
+}
+
+// checkMountsKept refuses a request that drops, replaces or covers a mount with data. A deploy compares the mounts of its
+// whole stack before it plans, and has --allow-empty.
 func checkMountsKept(c *pipeline.Change) error {
 	if !c.Is(pipeline.Request) || c.Old == nil || !homes.HasRun(c.State, c.Old) {
 		return nil
 	}
 	isAnywhere := labelspec.DataAnywhere(c.Spec.Labels)
-	next := volumes.AllMounts(c.State, c.Spec.Name, &c.Spec.TaskTemplate)
-	for _, old := range volumes.AllMounts(c.State, c.Spec.Name, &c.Old.Spec.TaskTemplate) {
+	former, next := volumes.AllMounts(c.State, c.Spec.Name, &c.Old.Spec.TaskTemplate), volumes.AllMounts(c.State, c.Spec.Name, &c.Spec.TaskTemplate)
+	neededData := func(old mount.Mount) string {
 		data := homes.DataOf(c.State, c.Old, old)
-		isKept := slices.ContainsFunc(next, func(m mount.Mount) bool { return isSameData(old, m) })
-		isGivenUp := isAnywhere(data) || isAnywhere(old.Target) || labelspec.DataAnywhere(c.Old.Spec.Labels)(data)
-		if data != "" && !isKept && !isGivenUp {
-			return refuseUnlessAnywhere(c, data, "service %s has its data at %s in %s, and would start without it: keep that mount",
-				c.Spec.Name, old.Target, labelspec.DescribeData(data))
+		if isGivenUp := isAnywhere(data) || isAnywhere(old.Target) || labelspec.DataAnywhere(c.Old.Spec.Labels)(data); isGivenUp {
+			return ""
+		}
+		return data
+	}
+	for _, old := range former {
+		data := neededData(old)
+		if data == "" || slices.ContainsFunc(next, func(m mount.Mount) bool { return isSameData(old, m) }) {
+			continue
+		}
+		remedy := "keep that mount"
+		if data == object.AnonymousName(c.Spec.Name, old.Target) {
+			remedy = release.MountByName
+		}
+		return refuseUnlessAnywhere(c, data, "service %s has its data at %s in %s, and would start without it: %s", c.Spec.Name, old.Target, labelspec.DescribeData(data), remedy)
+	}
+	for _, m := range next {
+		target := path.Clean(m.Target)
+		if outer, covers := release.Covered(former, m); covers && neededData(outer) != "" && !isAnywhere(target) {
+			return refuseUnlessAnywhere(c, target, "service %s has its data at %s in %s, and the new mount would hide what is at %s: mount it elsewhere",
+				c.Spec.Name, outer.Target, labelspec.DescribeData(neededData(outer)), target)
+		}
+	}
+	return nil
+}
+
+// checkAnonymousLeft refuses a new service of a stack that would get an empty anonymous volume at the path at which a
+// removed one has left its data. That is how a renamed service arrives from 'docker stack deploy --prune'.
+func (a *API) checkAnonymousLeft(ctx context.Context, c *pipeline.Change) error {
+	stack := c.Spec.Labels[volumes.StackLabel]
+	if c.Old != nil || !c.Is(pipeline.Request) || stack == "" || !object.HasOneTask(c.Spec) {
+		return nil
+	}
+	isAnywhere := labelspec.DataAnywhere(c.Spec.Labels)
+	for v := range c.State.Volumes.WithNamePrefix(stack + "_") {
+		service, target := labelspec.AnonymousOf(v.Labels)
+		hasData := v.Home != "" && v.Vacant == 0 && !v.Removing
+		if service == "" || v.Labels[volumes.StackLabel] != stack || !hasData || isAnywhere(v.Name) || isAnywhere(target) {
+			continue
+		}
+		_, serviceExists := swarmstate.ExactlyNamed(c.State.Services, service)
+		hasOwn := volumes.Named(c.State, object.AnonymousName(c.Spec.Name, target)) != nil // as after 'stack rm'
+		if serviceExists || hasOwn || len(volumes.NewUsage(c.State).Users(v)) > 0 {
+			continue
+		}
+		if slices.Contains(object.AnonymousTargets(&c.Spec.TaskTemplate, a.declaredPaths(ctx, c.Spec, c.Auth)), target) {
+			return refuseUnlessAnywhere(c, v.Name, "service %s would start with an empty %s, where the removed service %s has left its data in volume %s: %s",
+				c.Spec.Name, target, service, v.Name, release.MountByName)
 		}
 	}
 	return nil
@@ -98,7 +155,7 @@ func checkDataReachable(c *pipeline.Change) error {
 	}
 	data, node := homes.Name(c.State, tr), volumes.NodeName(c.State, tr.Task.NodeID)
 	remedy := fmt.Sprintf("first run 'skep volume adopt %s --node %s', so that the volume moves with it", data, node)
-	if path.IsAbs(data) {
+	if !homes.CanAdopt(c.Spec, tr.Volume) {
 		remedy = "allow that node"
 	}
 	return refuseUnlessAnywhere(c, tr.Volume, "service %s has its data in %s on %s, where it could no longer run: %s",

@@ -2,7 +2,6 @@ package swarmcheck
 
 import (
 	"fmt"
-	"path"
 
 	"github.com/moby/moby/api/types/swarm"
 
@@ -36,6 +35,7 @@ func staying(f problems.Facts, s *store.Snapshot) (all []problems.Problem) {
 			}
 			// The label lists a template as the spec has it.
 			held := heldTask{service: svc.Spec.Name, node: n, data: homes.Name(s, tr), label: api.ShellWord(labelspec.AddAnywhere(svc.Spec.Labels, tr.Volume))}
+			held.canMove = homes.CanAdopt(&svc.Spec, tr.Volume)
 			if isDown {
 				all = append(all, held.awaitsNode())
 			} else {
@@ -54,6 +54,8 @@ type heldTask struct {
 	node    *object.Node
 	// data is the volume's name or the directory, and label the quoted label that releases the task from it.
 	data, label string
+	// canMove is set if the data can become a swarm volume.
+	canMove bool
 }
 
 // awaitsNode is for the minutes in which the swarm keeps a task on a silent node. Afterwards its successor says what it waits for.
@@ -75,9 +77,9 @@ func (h heldTask) stays(f problems.Facts) problems.Problem {
 		why, keep = "is drained", "skep node update --availability pause "+argument+"  # keeps the task there, and adds no others"
 	}
 	p := problems.New(problems.TaskStays, h.service, name, why, labelspec.DescribeData(h.data)).WithPart(h.data + " on " + name)
-	if path.IsAbs(h.data) {
-		// Skep cannot move a directory, and a pasted hint must not start the task without it.
-		return p.WithDetails("to move the task, scale it to 0, copy the directory to the other nodes unless they have it, as with NFS, and run: " + h.release()).
+	if !h.canMove {
+		// A pasted hint must not start the task without its data.
+		return p.WithDetails("to move the task, scale it to 0, copy the files to the other nodes unless they have them, as with NFS, and run: " + h.release()).
 			WithHint(keep)
 	}
 	return p.WithDetails("to let the task start elsewhere without that data: " + h.release()).

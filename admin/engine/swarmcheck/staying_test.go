@@ -19,6 +19,9 @@ func TestStaying_NoHintStartsATaskWithoutItsData(t *testing.T) {
 	down := func(n *object.Node) { n.Status.State = swarm.NodeStateDown }
 	bySlot := mount.Mount{Type: mount.TypeVolume, Source: "pg{{.Task.Slot}}"}
 	directory := mount.Mount{Type: mount.TypeBind, Source: "/srv/pg"}
+	withOptions := mount.Mount{Type: mount.TypeVolume, Source: "pg", VolumeOptions: &mount.VolumeOptions{
+		DriverConfig: &mount.Driver{Options: map[string]string{"type": "none", "o": "bind", "device": "/srv/pg"}},
+	}}
 	for name, tt := range map[string]struct {
 		mount       mount.Mount
 		change      func(*object.Node)
@@ -27,6 +30,7 @@ func TestStaying_NoHintStartsATaskWithoutItsData(t *testing.T) {
 		"volume, drained":     {mount: bySlot, change: drained, hint: "skep volume adopt pg1 --node n1", label: "'skep.data.anywhere=pg{{.Task.Slot}}'"},
 		"volume, down":        {mount: bySlot, change: down, hint: "on n1: systemctl start skep", label: "'skep.data.anywhere=pg{{.Task.Slot}}'"},
 		"directory, drained":  {mount: directory, change: drained, hint: "skep node update --availability pause n1", label: "skep.data.anywhere=/srv/pg"},
+		"mount options":       {mount: withOptions, change: drained, hint: "skep node update --availability pause n1", label: "skep.data.anywhere=pg"},
 		"directory, excluded": {mount: directory, change: excluded, hint: "skep node inspect --pretty n1", label: "skep.data.anywhere=/srv/pg"},
 	} {
 		spec := swarm.ServiceSpec{TaskTemplate: swarm.TaskSpec{

@@ -1,7 +1,6 @@
 package scheduler
 
 import (
-	"path"
 	"slices"
 	"time"
 
@@ -64,7 +63,7 @@ func (m *mirror) atHome(t *object.Task, d *demand, home homes.Trace, now time.Ti
 	wayOut := "; to start without that data, give the service the label " + labelspec.AddAnywhere(svc.Spec.Labels, home.Volume)
 	switch {
 	case n == nil && stays:
-		return nil, lasting("waiting for " + labelspec.DescribeData(name) + ", whose node is no longer in the swarm" + ifRejoined(name) + wayOut)
+		return nil, lasting("waiting for " + labelspec.DescribeData(name) + ", whose node is no longer in the swarm" + ifRejoined(name, homes.CanAdopt(&svc.Spec, home.Volume)) + wayOut)
 	case n == nil:
 		return nil, wait{}
 	case stays && n.node.Spec.Labels[labelspec.MissingPrefix+name] != "":
@@ -83,8 +82,8 @@ func (m *mirror) atHome(t *object.Task, d *demand, home homes.Trace, now time.Ti
 }
 
 // ifRejoined says how to find local data on a machine that has joined again, and so has another ID.
-func ifRejoined(name string) string {
-	if path.IsAbs(name) {
+func ifRejoined(name string, canAdopt bool) string {
+	if !canAdopt {
 		return "; if that machine has joined again, add a constraint for it and the following label"
 	}
 	return "; if that machine has joined again, run 'skep volume adopt " + name + " --node NODE'"
