@@ -47,7 +47,7 @@ func Waiting(snap *store.Snapshot, svc *object.Service) (w Wait, waits bool) {
 		case next.Why == "":
 		case other != nil && hasFailed(snap, other) && hasRun(snap, svc):
 			// The job is of a later deploy, whose failure must not keep the present version from restarting.
-		case onlyReplacesTasks(snap, svc, other) && isFromDependsOn(snap, svc, name):
+		case (hasNoTaskToRun(snap, other) || onlyReplacesTasks(snap, svc, other)) && isFromDependsOn(snap, svc, name):
 		default:
 			return next, true
 		}

@@ -16,6 +16,19 @@ import (
 // release. A site that crashes has to come back although its worker is stopped. A label that the user has written
 // holds every new task.
 
+// hasNoTaskToRun reports whether a service, which may be nil, is switched off: it has no replicas, or is global and
+// suits no node. Waiting for it would never end.
+func hasNoTaskToRun(snap *store.Snapshot, svc *object.Service) bool {
+	if svc == nil {
+		return false
+	}
+	if !object.IsGlobal(svc.Spec.Mode) {
+		job := svc.Spec.Mode.ReplicatedJob
+		return object.ScaledToZero(&svc.Spec) || job != nil && job.TotalCompletions != nil && *job.TotalCompletions == 0
+	}
+	return !slices.ContainsFunc(slices.Collect(snap.Nodes.All()), object.NewPlacement(svc.Spec.TaskTemplate.Placement).Allows)
+}
+
 // onlyReplacesTasks reports whether the new tasks of svc are neither its first, nor those of a release that also
 // changes the dependency other, which may be nil.
 func onlyReplacesTasks(snap *store.Snapshot, svc, other *object.Service) bool {
@@ -31,8 +44,7 @@ func onlyReplacesTasks(snap *store.Snapshot, svc, other *object.Service) bool {
 	}
 	last := snap.LastRelease(svc.Spec.Labels[stackLabel])
 	if last == nil {
-		// A client carries this stack's releases out, so any new container may belong to one.
-		return object.ScaledToZero(&other.Spec)
+		return false // a client carries this stack's releases out, so any new container may belong to one
 	}
 	own, others := last.Step(svc.Spec.Name), last.Step(other.Spec.Name)
 	if own == nil || others == nil || !own.Changes() || !others.Changes() {
