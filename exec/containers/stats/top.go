@@ -1,8 +1,10 @@
 package stats
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -25,30 +27,44 @@ func awaitProgram(ctx context.Context, pid int) {
 	}
 }
 
+// psColumns returns the columns that ps shows with args. Options that select all processes have no effect, because only
+// those of the container are listed. Any option that is not understood is an error.
 func psColumns(args string) ([]string, error) {
-	f := strings.Fields(args)
-	switch {
-	case len(f) == 0, len(f) == 1 && strings.ContainsRune(f[0], 'f') && strings.HasPrefix(f[0], "-"):
-		return []string{"uid", "pid", "ppid", "c", "stime", "tty", "time", "cmd"}, nil
-	case len(f) == 1 && strings.Contains(f[0], "u"):
-		return []string{"user", "pid", "%cpu", "%mem", "vsz", "rss", "tty", "stat", "start", "time", "command"}, nil
-	}
-	var cols []string
-	for i, a := range f {
+	var named, format []string
+	words := strings.Fields(cmp.Or(args, "-ef"))
+	byDefault := "pid tty time cmd"
+	for i := 0; i < len(words); i++ {
+		letters, isUnix := strings.CutPrefix(words[i], "-")
+		letters, list, takesList := strings.Cut(letters, "o")
+		if takesList && list == "" && i+1 < len(words) {
+			i++
+			list = words[i]
+		}
+		if takesList {
+			named = append(named, strings.Split(list, ",")...)
+		}
+		isBSD := !isUnix || strings.Contains(letters, "x") // ps reads -aux as aux
 		switch {
-		case a == "-o" || a == "-eo" || a == "o" || a == "-e":
-		case i > 0 || strings.HasPrefix(a, "-o"):
-			for col := range strings.SplitSeq(strings.TrimPrefix(a, "-o"), ",") {
-				if title(col) == "" {
-					return nil, invalid("ps: unknown column %q", col)
-				}
-				cols = append(cols, col)
-			}
-		default:
-			return nil, invalid("ps: unknown option %q", a)
+		case isBSD && strings.Trim(letters, "axwuf") != "", !isBSD && strings.Trim(letters, "eAawf") != "":
+			return nil, invalid("ps: unsupported option in %.100q: use -ef, aux or -o COLUMN,COLUMN", args)
+		case isBSD && strings.Contains(letters, "u"):
+			format = []string{"user", "pid", "%cpu", "%mem", "vsz", "rss", "tty", "stat", "start", "time", "command"}
+		case isBSD:
+			byDefault = "pid tty stat time command"
+		case strings.Contains(letters, "f"):
+			format = []string{"uid", "pid", "ppid", "c", "stime", "tty", "time", "cmd"}
 		}
 	}
-	return cols, nil
+	if i := slices.IndexFunc(named, func(col string) bool { return title(col) == "" }); i >= 0 {
+		return nil, invalid("ps: unknown column %q", named[i])
+	}
+	switch {
+	case named != nil && format != nil:
+		return nil, invalid("ps: conflicting format options in %.100q", args)
+	case named == nil && format == nil:
+		return strings.Fields(byDefault), nil
+	}
+	return slices.Concat(named, format), nil
 }
 
 func title(col string) string {
