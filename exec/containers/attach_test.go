@@ -342,7 +342,7 @@ func TestHealth_Timeout(t *testing.T) {
 	e := w.engine(t)
 	r := request("deaf")
 	r.Healthcheck = &container.HealthConfig{
-		Test: []string{"CMD", "/testbox", "deaf"}, Interval: 20 * time.Millisecond, Timeout: 200 * time.Millisecond, Retries: 1,
+		Test: []string{"CMD", "/testbox", "wrap", "deaf"}, Interval: 20 * time.Millisecond, Timeout: 200 * time.Millisecond, Retries: 1,
 	}
 	id := create(t, e, r)
 	start(t, e, id)
@@ -354,8 +354,10 @@ func TestHealth_Timeout(t *testing.T) {
 	if err != nil || i.State.Health.Log[0].ExitCode != -1 || !strings.Contains(i.State.Health.Log[0].Output, "exceeded timeout") {
 		t.Errorf("health %+v, %v", i.State.Health.Log[0], err)
 	}
-	eventually(t, "end of the late check", func() bool {
+	eventually(t, "end of the late checks and their children", func() bool {
+		i, _ := e.Inspect(t.Context(), id, false)
 		top, err := e.Top(t.Context(), id, "")
-		return err == nil && len(top.Processes) <= 2
+		const firstAndOneCheck = 3
+		return err == nil && i.State.Health.FailingStreak > firstAndOneCheck && len(top.Processes) <= firstAndOneCheck
 	})
 }

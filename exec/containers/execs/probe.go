@@ -3,11 +3,9 @@ package execs
 import (
 	"context"
 	"errors"
-	"os"
 	"time"
 
 	"github.com/moby/moby/api/types/container"
-	"golang.org/x/sys/unix"
 
 	"skep/exec/containers/record"
 	"skep/exec/stdio"
@@ -33,7 +31,7 @@ func (ex *Executor) Probe(ctx context.Context, c Container, cmd []string, timeou
 		if output != "" {
 			res.Output += ": " + output
 		}
-		if err := ex.Procs.Signal(c.Record().ID, pid, unix.SIGKILL); err != nil && !errors.Is(err, os.ErrProcessDone) {
+		if err := ex.Procs.KillSession(c.Record().ID, pid); err != nil {
 			ex.Logger.WarnContext(ctx, "could not kill a health check", "container", c.Record().ID[:12], "pid", pid, "err", err)
 		}
 	case code != nil:

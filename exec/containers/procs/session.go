@@ -15,6 +15,9 @@ const sessionRounds = 50
 // KillSession kills a process that was executed in a container, together with its descendants. Each such process leads a
 // Unix session, which its children inherit, so we kill the container's processes in the session of the PID leader.
 func (t *Table) KillSession(id string, leader int) error {
+	if leader <= 0 {
+		return nil // the process has not started
+	}
 	for range sessionRounds {
 		pids, err := t.List(id)
 		if err != nil {
