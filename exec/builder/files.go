@@ -114,9 +114,12 @@ func (j *job) attach(ctx context.Context, f *files) error {
 	}
 	// A file may have changed and kept its size and time. With --no-cache the user has all files sent again.
 	if j.req.NoCache {
-		if err = errors.Join(os.RemoveAll(f.fetch.Dir), os.Mkdir(f.fetch.Dir, 0o700), os.Chmod(f.fetch.Dir, 0o755)); err != nil {
-			return err
-		}
+		err = errors.Join(os.RemoveAll(f.fetch.Dir), os.Mkdir(f.fetch.Dir, 0o700), os.Chmod(f.fetch.Dir, 0o755))
+	} else {
+		err = outdateFixedTimes(f.fetch.Dir)
+	}
+	if err != nil {
+		return err
 	}
 	f.root, err = rootfs.Open(f.fetch.Dir)
 	return err

@@ -172,7 +172,7 @@ func TestBuildx_SendsAwkwardContextsWhole(t *testing.T) {
 	onWorkstations(t, func(w workstation) {
 		w.run(`for x in a b; do mkdir -p $x/app; echo $x >$x/app/f; touch -d 2020-01-01 $x/app/f; printf 'FROM busybox\nCOPY f /\nCMD cat /f' >$x/app/Dockerfile; done`, "")
 		w.run("docker build -q -t a a/app >id; docker build -q -t b b/app >id; docker run --rm b", "^b\n$")
-		w.run("docker build -q --no-cache -t a b/app >id; docker run --rm a", "^b\n$")
+		w.run("docker build -q -t a b/app >id; docker run --rm a", "^b\n$")
 
 		w.write("-- c/Dockerfile --\nFROM busybox\nCOPY link/*.js link/*.css ^x/* /o/\nCOPY m/*/f d /o/\nCMD ls /o\n-- c/real/a.js --\n-- c/real/b.css --\n-- c/^x/c --\n-- c/shared/f --\n-- c/d/t --\ntool\n")
 		w.run(`cd c; ln -s real link; mkdir -p m/a; ln -s ../../shared/f m/a/f; touch "$(printf 'd/e\351')"; setcap cap_net_raw+ep d/t`, "")
