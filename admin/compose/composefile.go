@@ -89,6 +89,8 @@ type reader struct {
 	payloads  *payloads
 	ports     *portAddresses
 	extras    extras
+	// unreadDotEnv has the variables that a Swarm stack file asks for, and that only .env sets.
+	unreadDotEnv []string
 }
 
 func newReader(o Options, specification bool) *reader {
@@ -122,5 +124,5 @@ func (r *reader) finish(err error) (Project, error) {
 	r.out.Supplied = r.supplied()
 	r.out.OptionalEnvFiles = r.optionalEnvFiles()
 	r.out.Warnings = r.report.sortedWarnings()
-	return r.out, cmp.Or(r.budget.spend(0), r.report.failed())
+	return r.out, cmp.Or(r.budget.spend(0), r.report.failed(), r.checkDotEnv())
 }

@@ -181,3 +181,19 @@ func TestLoad_TellsTheServerWhatNoSpecShows(t *testing.T) {
 		}
 	}
 }
+
+func TestRule1_NoVariableIsEmptyBecauseDotEnvWasNotRead(t *testing.T) {
+	for environment, isRefused := range map[string]bool{
+		`{A: "${TAG}"}`: true, `{A: "${TAG:-}"}`: true, `[TAG]`: true,
+		`{A: "${TAG:-1}"}`: false, `{A: "${OTHER}"}`: false,
+	} {
+		for _, kind := range []object.StackKind{"", object.SwarmStackFile} {
+			o := optionsFor(kind, "services: {db: {image: a, environment: "+environment+"}}")
+			if _, err := Load(o); strings.Contains(fmt.Sprint(err), ".env sets TAG") != isRefused {
+				t.Errorf("%s as %q: got %v", environment, kind, err)
+			}
+			o.Variables["TAG"] = "" // the user means it
+			mustLoad(t, o)
+		}
+	}
+}

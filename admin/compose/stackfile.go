@@ -3,6 +3,7 @@ package compose
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -94,10 +95,22 @@ func (r *reader) warnOfDotEnv() {
 		_, asked := r.documents.uses.unset[key]
 		return !asked
 	})
+	r.unreadDotEnv = slices.DeleteFunc(slices.Clone(missed), func(key string) bool { return values[key] == "" })
 	if len(missed) > 0 {
 		r.report.warnings = append(r.report.warnings, warning.Once(warning.DotEnvNotRead, strings.Join(missed, " "),
 			"%s sets %s, but is not read for a Swarm stack file: %s", name, strings.Join(missed, ", "), howToSwitch))
 	}
+}
+
+// checkDotEnv refuses to deploy a stack file whose variables are empty only because .env was not read. A password would
+// otherwise be empty.
+func (r *reader) checkDotEnv() error {
+	emptied := slices.DeleteFunc(slices.Clone(r.unreadDotEnv), func(name string) bool { return !slices.Contains(r.out.Emptied, name) })
+	if len(emptied) == 0 || !r.runsAsCompose() {
+		return nil
+	}
+	return fmt.Errorf("%s sets %s, which would be empty, because that file is not read for a Swarm stack file: set the variables in the environment, or add '--env-file %[1]s' to make the stack a Compose project",
+		filepath.Join(r.Dir, ".env"), strings.Join(emptied, ", "))
 }
 
 const howToSwitch = `to read the file as Compose does, give it a top-level "name:"`
