@@ -69,6 +69,7 @@ func (n *node) newAPI(added features.List) (*engine.API, error) {
 		CheckDeparture:   n.checkDeparture,
 		TaggedAt:         n.images.Transfers.TaggedAt,
 		DeclaredVolumes:  n.images.Transfers.DeclaredVolumes,
+		ExposedPorts:     n.images.Transfers.ExposedPorts,
 		LocalExecOnly:    n.machine.Config.Admin.LocalExecOnly,
 		Version:          Version,
 		Logger:           n.logger.With("part", "api"),

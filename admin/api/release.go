@@ -58,6 +58,8 @@ type ReleaseRequest struct {
 	Decided object.Decisions `json:",omitzero"`
 	// KeepImages has the full names of the services that keep their image until the file names another.
 	KeepImages []string `json:",omitempty"`
+	// PullImages has the full names of the services that take the newest image of their tag, even as a data store with data.
+	PullImages []string `json:",omitempty"`
 	// Inactive has the full names of the services whose profiles are not active. Prune leaves them.
 	Inactive []string `json:",omitempty"`
 	// Logins are for looking images up, and the services keep them.
@@ -100,6 +102,8 @@ type RollbackRequest struct {
 type ReleaseReply struct {
 	Steps           []StackStep
 	Notes, Warnings []string
+	// LastWarnings are those of Warnings that a client shows after the result, so that they are not overlooked.
+	LastWarnings []string `json:",omitempty"`
 	// Withheld is that of [object.Release].
 	Withheld []string `json:",omitempty"`
 	// Number is that of the release, which the leader carries out unless Run is set. It is 0 if the

@@ -46,6 +46,8 @@ type StackRequest struct {
 	Unset []string `json:",omitempty"`
 	// KeepImages has the full names of the services that keep their image until the file names another.
 	KeepImages []string `json:",omitempty"`
+	// PullImages has the full names of the services that take the newest image of their tag, even as a data store with data.
+	PullImages []string `json:",omitempty"`
 	// Inactive has the full names of the services whose profiles are not active. Prune leaves them.
 	Inactive []string `json:",omitempty"`
 	// Digest, unless it is empty, must be that of the plan for a deployment to go ahead.
@@ -88,6 +90,8 @@ type StackObjects struct {
 	Unset []string `json:"-"`
 	// KeepImages has the full names of the services that keep their image until the file names another.
 	KeepImages []string `json:"-"`
+	// PullImages has the full names of the services that take the newest image of their tag, even as a data store with data.
+	PullImages []string `json:"-"`
 	// Inactive has the full names of the services whose profiles are not active. Prune leaves them.
 	Inactive []string `json:"-"`
 	// Volumes are to be created before the services. Mounts has a line for each mount, and NewMounts those that are new.

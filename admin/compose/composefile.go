@@ -72,6 +72,8 @@ type Project struct {
 	KindNote string
 	// KeepImages has the full names of the services that keep their image until the file names another.
 	KeepImages []string
+	// PullImages has the full names of the services that take the newest image of their tag, even as a data store with data.
+	PullImages []string
 	// Inactive has the full names of the services whose profiles are not active.
 	Inactive []string
 	// orders is [object.Decisions.DependsOn].

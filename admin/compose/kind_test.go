@@ -175,8 +175,8 @@ func TestLoad_TellsTheServerWhatNoSpecShows(t *testing.T) {
   f.g: {image: a, profiles: [tools]}`
 	for _, kind := range []object.StackKind{object.SwarmStackFile, object.ComposeProject} {
 		p := mustLoad(t, optionsFor(kind, text))
-		const want = "keep [s_a-b s_c s_d], inactive [s_f-g], depends_on map[s_c:[a-b] s_d:[]]"
-		if got := fmt.Sprintf("keep %v, inactive %v, depends_on %v", p.KeepImages, p.Inactive, p.Decided().DependsOn); got != want {
+		const want = "keep [s_a-b s_c s_d], pull [s_e], inactive [s_f-g], depends_on map[s_c:[a-b] s_d:[]]"
+		if got := fmt.Sprintf("keep %v, pull %v, inactive %v, depends_on %v", p.KeepImages, p.PullImages, p.Inactive, p.Decided().DependsOn); got != want {
 			t.Errorf("%s: got %s", kind, got)
 		}
 	}

@@ -84,6 +84,7 @@ func (r *objectsReader) load(adapt func(*Project) error) (*types.Config, error) 
 	r.out.Warnings = p.Warnings.OnceLast()
 	r.out.Unset = p.Unset
 	r.out.KeepImages = slices.Concat(r.req.KeepImages, p.KeepImages)
+	r.out.PullImages = slices.Concat(r.req.PullImages, p.PullImages)
 	r.out.Inactive = slices.Concat(r.req.Inactive, p.Inactive)
 	if r.req.Swarm != nil { // a translated file always looks like a stack file
 		r.out.Decided, r.out.KindNote = p.Decided(), p.KindNote

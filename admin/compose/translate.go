@@ -52,6 +52,9 @@ func (r *reader) translate() {
 		if keys.keepsImage() {
 			r.out.KeepImages = append(r.out.KeepImages, stack.name+"_"+s.Name)
 		}
+		if policy, _ := keys.get("pull_policy"); policy == "always" {
+			r.out.PullImages = append(r.out.PullImages, stack.name+"_"+s.Name)
+		}
 		fixed.fixAddresses(s)
 		dropRepeated(r.report, s)
 		keepName(s, written)

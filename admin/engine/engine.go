@@ -115,6 +115,8 @@ type Config struct {
 	ResolveImage func(ctx context.Context, ref string, auth *registry.AuthConfig) (imagetag.Resolution, error)
 	// DeclaredVolumes returns the paths that an image declares with VOLUME. It may be nil.
 	DeclaredVolumes func(ctx context.Context, ref string, auth *registry.AuthConfig) ([]string, error)
+	// ExposedPorts returns the entries of an image's EXPOSE, such as 5432/tcp. It may be nil.
+	ExposedPorts func(ctx context.Context, ref string, auth *registry.AuthConfig) ([]string, error)
 	// CheckDeparture refuses the loss of a node with data or an image that no other has; "" is this node. It may be nil.
 	CheckDeparture func(ctx context.Context, node string) error
 	// TaggedAt returns when the image name:tag@digest got its tag, or the zero time. It may be nil.

@@ -123,11 +123,16 @@ func KeepsImage(req api.ReleaseRequest, live *swarm.ServiceSpec, spec *swarm.Ser
 	if !sameName {
 		return mode == api.ResolveNever
 	}
+	CopyImage(spec, live)
+	return true
+}
+
+// CopyImage gives spec the image of live, and its platforms.
+func CopyImage(spec, live *swarm.ServiceSpec) {
 	spec.TaskTemplate.ContainerSpec.Image = imageOf(live)
 	if placement := live.TaskTemplate.Placement; placement != nil && spec.TaskTemplate.Placement != nil {
 		spec.TaskTemplate.Placement.Platforms = placement.Platforms
 	}
-	return true
 }
 
 // sameTag reports whether two images have the same name and tag, whatever their digests are.

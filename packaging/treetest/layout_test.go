@@ -26,7 +26,7 @@ func leaves() []string {
 	return []string{
 		"store/durable", "store/errkind", "store/ident", "store/keylock", "store/pace", "store/plaintext",
 		"store/needs", "store/costtest", "store/schedule", "store/backupspec", "store/httpspec", "store/latency", "store/labelspec",
-		"store/descent", "store/devicespec", "store/pagetest", "store/datapath", "store/rollout", "store/tunnel", "store/warning",
+		"store/descent", "store/devicespec", "store/pagetest", "store/datapath", "store/datastore", "store/rollout", "store/tunnel", "store/warning",
 		"net/endpoint", "net/modules",
 		"exec/buildspec", "exec/dockerpath", "exec/filetree", "exec/imagetag", "exec/logconfig", "exec/logline", "exec/stdio", "exec/syspaths", "exec/taskerr",
 	}

@@ -46,6 +46,7 @@ const (
 	ImageUnresolved    Code = "image-unresolved"
 	BuiltImageMissing  Code = "built-image-missing"
 	NewerImageNotTaken Code = "newer-image-not-taken"
+	DataStoreKept      Code = "data-store-kept"
 	ImageOlder         Code = "image-older"
 	ImageLookup        Code = "image-lookup"
 	ImageMissing       Code = "image-missing"

@@ -152,7 +152,7 @@ func (d *deployer) deploy(cmd *cobra.Command, o compose.Options, p *prepared) er
 	req := api.ReleaseRequest{
 		Services: objects.Services, File: file, Unset: p.Unset, Mounts: p.folders.Lines, ResolveImage: resolveMode(cmd),
 		Prune: isSet(cmd, "prune"), Atomic: d.atomic, AtOnce: p.folders.Pending(),
-		Decided: p.Decided(), KeepImages: p.KeepImages, Inactive: p.Inactive,
+		Decided: p.Decided(), KeepImages: p.KeepImages, PullImages: p.PullImages, Inactive: p.Inactive,
 		Commit: commitOf(ctx, o), BuiltIDs: d.built, StopJobs: d.stopJobs,
 		Warnings: once, Advice: once.Texts(), // a server of 1.2.0 reads only Advice
 	}

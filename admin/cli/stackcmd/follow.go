@@ -66,7 +66,8 @@ func isUnsent(s api.ReleaseService) bool { return s.Action != object.StepKeep &&
 func (f *follower) follow(ctx context.Context, reply api.ReleaseReply) error {
 	f.steps = reply.Steps
 	f.withheld = reply.Withheld
-	f.warn(reply.Warnings...)
+	f.warn(slices.DeleteFunc(slices.Clone(reply.Warnings), func(text string) bool { return slices.Contains(reply.LastWarnings, text) })...)
+	defer f.warn(reply.LastWarnings...)
 	printLines(f.docker.Out(), reply.Notes)
 	f.printUploads()
 	if reply.Run != nil {

@@ -133,8 +133,8 @@ func (p *prepared) request() (api.StackRequest, error) {
 		Files:      map[string][]byte{},
 		Translated: true,
 		Unset:      p.Unset,
-		KeepImages: p.KeepImages,
-		Inactive:   p.Inactive,
+		KeepImages: p.KeepImages, PullImages: p.PullImages,
+		Inactive: p.Inactive,
 	}
 	// attach adds the data of a secret or config to the request, and replaces its local path with the
 	// name that the data has there.

@@ -82,6 +82,11 @@ func (a *API) planDeploy(ctx context.Context, stack string, req api.ReleaseReque
 		warnings = append(warnings, notKept...)
 	}
 	reply.Warnings = withoutRepeats(plan.State, stack, warnings).Texts()
+	for _, w := range plan.Warnings {
+		if w.Code == warning.DataStoreKept {
+			reply.LastWarnings = append(reply.LastWarnings, w.Text)
+		}
+	}
 	return reply, err
 }
 
@@ -181,7 +186,10 @@ func (a *API) deployFile(ctx context.Context, stack string, req api.StackRequest
 	}
 	ctx = context.WithoutCancel(ctx) // closing the browser's page must not leave the stack half deployed
 	file := api.StackFile{Compose: req.Compose, Variables: req.Variables}
-	request := api.ReleaseRequest{Services: wanted.Services, File: file, Logins: req.Logins, Prune: req.Prune, Decided: wanted.Decided, KeepImages: wanted.KeepImages}
+	request := api.ReleaseRequest{
+		Services: wanted.Services, File: file, Logins: req.Logins, Prune: req.Prune, Decided: wanted.Decided,
+		KeepImages: wanted.KeepImages, PullImages: wanted.PullImages,
+	}
 	request.Inactive = wanted.Inactive
 	request.Networks, request.Secrets, request.Configs = wanted.Networks, wanted.Secrets, wanted.Configs
 	request.Mounts = wanted.Mounts

@@ -63,7 +63,7 @@ func (p *planner) pinAll(ctx context.Context, specs []swarm.ServiceSpec, req api
 }
 
 // movedTag returns the note for a service that gets another image under the same name, or "". Nothing in the file
-// shows such a change, and it may upgrade a database.
+// shows such a change.
 func (p *planner) movedTag(spec *swarm.ServiceSpec, req api.ReleaseRequest) string {
 	old := p.existing(spec.Name)
 	if old == nil {
@@ -92,8 +92,13 @@ func (p *planner) pin(ctx context.Context, spec *swarm.ServiceSpec, req api.Rele
 	if old != nil {
 		live = &old.Spec
 	}
-	if release.KeepsImage(req, live, spec) {
-		// There is no lookup, so the image is marked as unconfirmed only if the service runs it with that mark.
+	keepsImage := release.KeepsImage(req, live, spec)
+	if !keepsImage && p.keepsDataStore(ctx, old, spec, req) {
+		result.warnings, keepsImage = p.newerImage(ctx, old, *spec, req), true
+		release.CopyImage(spec, live)
+	}
+	if keepsImage {
+		// No lookup decides, so the image is marked as unconfirmed only if the service runs it with that mark.
 		delete(spec.Labels, labelspec.UnconfirmedImage)
 		if live != nil && swarmapi.SplitImage(live) == swarmapi.SplitImage(spec) && live.Labels[labelspec.UnconfirmedImage] != "" {
 			spec.Labels[labelspec.UnconfirmedImage] = live.Labels[labelspec.UnconfirmedImage]

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/registry"
 	"github.com/moby/moby/api/types/swarm"
 	"github.com/opencontainers/go-digest"
@@ -30,12 +31,14 @@ func appSpec(image string) swarm.ServiceSpec {
 }
 
 // movedSwarm returns a planner for a swarm whose service runs the version "old". The tag has moved to "new" since.
-func movedSwarm(t *testing.T) *planner {
+func movedSwarm(t *testing.T, mounts ...mount.Mount) *planner {
 	t.Helper()
 	s := store.New()
 	tx := store.Begin(s.Snapshot())
 	tx.Create(&object.Cluster{ID: "swarm", Format: object.CurrentFormat})
-	store.CreateService(tx, appSpec(pinned("old")), nil)
+	spec := appSpec(pinned("old"))
+	spec.TaskTemplate.ContainerSpec.Mounts = mounts
+	tx.Create(&object.Task{ID: "t", ServiceID: store.CreateService(tx, spec, nil).ID, Slot: 1, RunningSince: 1})
 	command, err := tx.Encode(time.Unix(100, 0))
 	if err = errors.Join(err, s.Apply(1, command)); err != nil {
 		t.Fatal(err)
@@ -65,6 +68,42 @@ func TestRule7_ImagesBelongToTheirReleaseByID(t *testing.T) {
 func TestRule12_ATagThatHasMovedIsNamed(t *testing.T) {
 	expectPin(t, api.ReleaseRequest{}, "new", true)
 	expectPin(t, api.ReleaseRequest{KeepImages: []string{"s_app"}}, "old", false)
+}
+
+func TestRule12_ADataStoreWithDataKeepsItsImage(t *testing.T) {
+	volume := mount.Mount{Type: mount.TypeVolume, Source: "pg", Target: "/rows"}
+	config := mount.Mount{Type: mount.TypeBind, Source: "/srv/pg.conf", Target: "/pg.conf", ReadOnly: true}
+	for name, tt := range map[string]struct {
+		mount        mount.Mount
+		port, image  string
+		req          api.ReleaseRequest
+		registryDown bool
+		want         string
+		wantWarning  bool
+	}{
+		"a database":           {mount: volume, port: "5432/tcp", want: pinned("old"), wantWarning: true},
+		"without its registry": {mount: volume, port: "5432/tcp", registryDown: true, want: pinned("old")},
+		"without data":         {mount: config, port: "5432/tcp", want: pinned("new")},
+		"an application":       {mount: volume, port: "8080/tcp", want: pinned("new")},
+		"pull_policy: always":  {mount: volume, port: "5432/tcp", req: api.ReleaseRequest{PullImages: []string{"s_app"}}, want: pinned("new")},
+		"built":                {mount: volume, port: "5432/tcp", req: api.ReleaseRequest{Built: []string{"app:1"}}, want: pinned("new")},
+		"another tag":          {mount: volume, port: "5432/tcp", image: "app:2", want: strings.Replace(pinned("new"), ":1", ":2", 1)},
+		"a digest":             {mount: volume, port: "5432/tcp", image: pinned("named"), want: pinned("named")},
+	} {
+		p := movedSwarm(t, tt.mount)
+		p.api.Services.ExposedPorts = func(context.Context, string, *registry.AuthConfig) ([]string, error) { return []string{tt.port}, nil }
+		if tt.registryDown {
+			p.api.Services.ResolveImage = func(context.Context, string, *registry.AuthConfig) (imagetag.Resolution, error) {
+				return imagetag.Resolution{}, errors.New("unreachable")
+			}
+		}
+		specs := []swarm.ServiceSpec{appSpec(cmp.Or(tt.image, "app:1"))}
+		err := p.pinAll(t.Context(), specs, tt.req)
+		got, hasWarning := specs[0].TaskTemplate.ContainerSpec.Image, strings.Contains(fmt.Sprint(p.Warnings), "keeps its image")
+		if err != nil || got != tt.want || hasWarning != tt.wantWarning || len(p.Withheld) > 0 {
+			t.Errorf("%s: got %s, %q, %q, %v", name, got, p.Warnings, p.Withheld, err)
+		}
+	}
 }
 
 func TestRule7_ATagThatItsRegistryDoesNotResolveIsWithheld(t *testing.T) {

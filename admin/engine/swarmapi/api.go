@@ -49,6 +49,8 @@ type API struct {
 	TaggedAt func(ctx context.Context, ref string) time.Time
 	// DeclaredVolumes returns the paths that an image declares with VOLUME. It may be nil.
 	DeclaredVolumes func(ctx context.Context, ref string, auth *registry.AuthConfig) ([]string, error)
+	// ExposedPorts returns the entries of an image's EXPOSE, such as 5432/tcp. It may be nil.
+	ExposedPorts func(ctx context.Context, ref string, auth *registry.AuthConfig) ([]string, error)
 	// DockerPaths are what this node mounts in place of Docker's.
 	DockerPaths dockerpath.Node
 	// FacesInternet reports whether the internet may reach this machine. It may be nil.

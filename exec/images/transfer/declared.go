@@ -12,12 +12,24 @@ import (
 	"skep/exec/images/catalog"
 )
 
-// DeclaredVolumes returns the paths that an image declares with VOLUME. It reads only the image's manifest and config,
-// and no layers. It prefers this node's store, then another node's, and then the registry.
+// DeclaredVolumes returns the paths that an image declares with VOLUME.
 func (s *Service) DeclaredVolumes(ctx context.Context, ref string, auth *apiregistry.AuthConfig) ([]string, error) {
+	image, err := s.readConfig(ctx, ref, auth)
+	return slices.Sorted(maps.Keys(image.Config.Volumes)), err
+}
+
+// ExposedPorts returns the ports that an image declares with EXPOSE, such as 5432/tcp.
+func (s *Service) ExposedPorts(ctx context.Context, ref string, auth *apiregistry.AuthConfig) ([]string, error) {
+	image, err := s.readConfig(ctx, ref, auth)
+	return slices.Sorted(maps.Keys(image.Config.ExposedPorts)), err
+}
+
+// readConfig reads only an image's manifest and config, and no layers. It prefers this node's store, then another
+// node's, and then the registry.
+func (s *Service) readConfig(ctx context.Context, ref string, auth *apiregistry.AuthConfig) (dockerspec.DockerOCIImage, error) {
 	named, err := catalog.ParseName(ref)
 	if err != nil || s.store.IsHello(named) {
-		return nil, err
+		return dockerspec.DockerOCIImage{}, err
 	}
 	rec, _, here := s.store.Catalog().Named(named)
 	var best holder
@@ -28,14 +40,13 @@ func (s *Service) DeclaredVolumes(ctx context.Context, ref string, auth *apiregi
 	// The name may mean a newer image on another node. Otherwise this node's image answers the question.
 	if here && (best.here || !held || best.Descriptor.Digest == rec.Target.Digest) {
 		img, err := s.store.Read(rec)
-		return slices.Sorted(maps.Keys(img.Spec.Config.Volumes)), err
+		return img.Spec, err
 	}
 	var peers []origin
 	if held {
 		peers = append(peers, newPeers(s.config.Source, best.Descriptor.Digest))
 	}
-	config, err := s.fetchConfig(ctx, named, auth, peers)
-	return slices.Sorted(maps.Keys(config.Config.Volumes)), err
+	return s.fetchConfig(ctx, named, auth, peers)
 }
 
 // fetchConfig reads an image's config without its layers. It tries first before the origins of a pull.
