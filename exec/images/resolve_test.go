@@ -65,7 +65,7 @@ func TestResolve_DownloadsAManifestOnce(t *testing.T) {
 		push(t, tag, index)
 		gets.Store(0)
 		for range 2 { // as a deploy does
-			_, err := n.DeclaredVolumes(t.Context(), tag, nil)
+			_, err := n.Service.DeclaredVolumes(t.Context(), tag, nil)
 			succeeds(t, err)
 			if got, _, err := n.Resolve(t, tag); err != nil || got != digestOf(t, index) {
 				t.Fatalf("%s: got %s, %v", version, got, err)
@@ -83,6 +83,6 @@ func TestDeclaredVolumes_OfAPinnedImageThatTheNodeHas(t *testing.T) {
 	index := indexOf([]string{runtime.GOARCH}, image(t, runtime.GOARCH, layer(t, file{name: "a"})))
 	push(t, tag, index)
 	succeeds(t, n.Pull(t.Context(), tag, "", nil, nil))
-	_, err := n.DeclaredVolumes(t.Context(), tag+"@"+digestOf(t, index), nil)
+	_, err := n.Service.DeclaredVolumes(t.Context(), tag+"@"+digestOf(t, index), nil)
 	succeeds(t, err)
 }
