@@ -164,6 +164,9 @@ func notServingStatus(t Task) serviceStatus {
 	case t.Served.Response == object.RespondsNot:
 		why = "it does not respond on its route"
 		remedy = ". If it never responds at that path, set another path with the label skep.http.check"
+	case t.Served.Response.IsError():
+		why = "it responds on its route with a server error"
+		remedy = ". If only that path fails, set another one with the label skep.http.check"
 	default:
 		why = "it listens on none of its ports"
 		remedy = ". Make it listen on 0.0.0.0, or correct or remove the ports in the Compose file"

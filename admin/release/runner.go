@@ -238,16 +238,12 @@ func finish(r *object.Release, outcome object.Outcome, statuses map[string]servi
 	r.Error = strings.Join(lines, "\n")
 }
 
-// badResponseWarning returns the warning for a bad HTTP response that did not fail the release, because the application
-// may send it on purpose, or no earlier task is known to have responded better.
+// badResponseWarning returns the warning for a bad HTTP response that did not fail the release, because no earlier task
+// is known to have responded better.
 func badResponseWarning(service string, response object.Response) string {
 	what := "responds on its route with a server error"
-	switch response {
-	case object.RespondsUnavailable:
-		what = "responds on its route with status 503"
-	case object.RespondsNot:
+	if response == object.RespondsNot {
 		what = "does not respond on its route"
-	default:
 	}
 	return fmt.Sprintf("service %s %s. See 'skep service logs %[1]s'. If that is expected, set the label skep.http.check to a path that works", service, what)
 }

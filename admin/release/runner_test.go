@@ -343,17 +343,19 @@ func TestRun_AServiceMayFailUntilItsDatabaseListens(t *testing.T) {
 	}
 }
 
-func TestRun_WarnsOfASiteThatRespondsWithErrors(t *testing.T) {
-	for response, want := range map[object.Response]string{
-		object.RespondsWell: "", object.RespondsUnavailable: "with status 503", object.RespondsWithError: "with a server error",
+func TestRule11_AFirstReleaseOfServerErrorsFails(t *testing.T) {
+	for response, want := range map[object.Response]object.Outcome{
+		object.RespondsWell: object.Succeeded, object.RespondsUnavailable: object.Failed, object.RespondsBadGateway: object.Failed, object.RespondsWithError: object.Failed,
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			f := &fakeSwarm{State: stateOf()}
-			runner := f.lookWith("s_web", func(web *Task) { web.Served.Response = response })
+			runner := f.lookWith("s_web", func(web *Task) {
+				web.Served.Response = response
+				web.Status.Err = ""
+			})
 			err := runner.Run(t.Context(), plan(nil, f.State, specOf("web", "1")).Release)
-			warnings := strings.Join(f.saved.Warnings, "\n")
-			if err != nil || f.saved.Outcome != object.Succeeded || !strings.Contains(warnings, want) || (want == "") != (warnings == "") {
-				t.Errorf("with response %d: ended as %s, %v, and warns %q", response, f.saved.Outcome, err, warnings)
+			if err != nil || f.saved.Outcome != want || strings.Contains(f.saved.Error, "server error") != (want == object.Failed) {
+				t.Errorf("with response %d: ended as %s, %v: %s", response, f.saved.Outcome, err, f.saved.Error)
 			}
 		})
 	}

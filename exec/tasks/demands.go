@@ -201,10 +201,14 @@ func (d *demands) mustRespond() bool {
 
 // lacksResponse says that the task has yet to respond, as the end of a sentence, or returns "".
 func (d *demands) lacksResponse(response object.Response) string {
-	if response != object.RespondsNot || !d.mustRespond() {
-		return ""
+	switch {
+	case !d.mustRespond():
+	case response == object.RespondsNot:
+		return "has been sent HTTP requests, and has answered none"
+	case response == object.RespondsUnavailable: // it asks not to get visitors yet
+		return "responds on its route with status 503"
 	}
-	return "has been sent HTTP requests, and has answered none"
+	return ""
 }
 
 // mayMigrate reports whether a task that does not serve may be running a migration. A program that listens at the wrong

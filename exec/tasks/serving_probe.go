@@ -102,7 +102,7 @@ func (p *prober) record(result probeResult) {
 	var pause time.Duration
 	switch {
 	case p.response == object.RespondsWell: // the watch of the running task sets the pace
-	case p.response.IsError():
+	case p.response.IsError() && p.response != object.RespondsUnavailable: // a program that warms up should get its visitors soon
 		p.rounds++
 		pause = time.Duration(p.rounds) * checkInterval
 	default:

@@ -2,7 +2,6 @@ package proxy
 
 import (
 	"math"
-	"net/http"
 	"net/netip"
 	"time"
 )
@@ -14,8 +13,7 @@ import (
 // Outcomes are those of the latest requests that one task has had, by which the leader judges an update.
 type Outcomes struct {
 	// Failed has a bit for each request, the latest lowest. It is set for a status of 500 or above, and
-	// if the client has waited in vain. It is not set for a task's own 503, which a program sends on
-	// purpose, as for maintenance.
+	// if the client has waited in vain.
 	Failed uint64
 	// Count is the number of those requests, up to 64.
 	Count int
@@ -86,8 +84,7 @@ func (all taskOutcomes) add(r *Request) {
 	slot.path = path
 	o.total++
 	o.failed <<= 1
-	deliberate := r.Status == http.StatusServiceUnavailable && r.Cause == "" // the task's own 503
-	if failure(r) != "" && !deliberate {
+	if failure(r) != "" {
 		o.failed |= 1
 	} else {
 		o.served |= 1 << (path % 64)

@@ -19,7 +19,7 @@ func TestOutcomes_OutliveTheirTaskButNotItsAddress(t *testing.T) {
 	all = all.follow(serving, now).follow(nil, now)
 	root := hashPath("/")
 	want := Outcomes{
-		Failed: 0b10011, Count: 5, Served: 1 << (root % 64),
+		Failed: 0b10111, Count: 5, Served: 1 << (root % 64),
 		Ages: []uint32{0, 1000, 1000, 1000, 1000}, Paths: []uint16{hashPath("/a"), root, root, root, root},
 	}
 	if got := all.shown(now)[task.Addr()]; !reflect.DeepEqual(got, want) {

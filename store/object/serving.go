@@ -67,7 +67,7 @@ const (
 	NotAsked Response = iota
 	// RespondsWell is any status below 500.
 	RespondsWell
-	// RespondsUnavailable is 503. A program sends that on purpose: while it warms up, or during maintenance.
+	// RespondsUnavailable is 503. A program sends that while it warms up, or cannot reach its database.
 	RespondsUnavailable
 	// RespondsBadGateway is 502 or 504. A web server sends that while the program behind it starts.
 	RespondsBadGateway
@@ -78,7 +78,7 @@ const (
 )
 
 // IsError reports whether r is a server error.
-func (r Response) IsError() bool { return r == RespondsBadGateway || r == RespondsWithError }
+func (r Response) IsError() bool { return r >= RespondsUnavailable && r <= RespondsWithError }
 
 // Await lists the ports that a new task must serve before it counts as running, because the task that it replaces in an
 // update did. The node ignores those that the new task does not declare. On the port of a route, to serve is to respond.

@@ -58,7 +58,7 @@ func withAwait(snap *store.Snapshot, t *object.Task, rev *object.Revision) *obje
 		}
 		await.Any = true
 	}
-	if served.Response == object.RespondsNot {
+	if served.Response == object.RespondsNot || served.Response == object.RespondsUnavailable { // the new task may do the same
 		await.TCP = slices.DeleteFunc(await.TCP, func(port uint16) bool { return slices.Contains(rev.Routed, port) })
 	}
 	if len(await.TCP)+len(await.UDP) == 0 {

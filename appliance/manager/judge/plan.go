@@ -219,7 +219,7 @@ func (tr *trial) judge(t *object.Task, e *evidence, unvisited bool) {
 	case e.silent(), hasNewError && ready.Stored(t).Response == object.RespondsNot:
 		// It may be slow to start, or hang. Only the visitors who give up count against it.
 		t.Explain(object.ReasonSilent, "")
-	case hasNewError, tr.mayBeWarmingUp(t), result.worse && tr.overtime(t) < longestDoubt:
+	case hasNewError, result.worse && tr.overtime(t) < longestDoubt:
 		t.Explain(object.ReasonDoubtful, "")
 	default:
 		if t.Reason.InDoubt() {
@@ -271,19 +271,11 @@ func (tr *trial) hasOnlyFailed(t *object.Task) bool {
 // predecessor has responded well. limit is how long that may last while the rest of the stack is quiet.
 func (tr *trial) newError(t *object.Task) (limit time.Duration, has bool) {
 	response := t.Served.Response
-	before := tr.responseBefore(t)
-	has = response > object.RespondsUnavailable && (before == object.RespondsWell || before == object.RespondsUnavailable)
+	has = response > object.RespondsWell && tr.responseBefore(t) == object.RespondsWell
 	if response != object.RespondsWithError { // its program, or the one behind its web server, may be running a migration
 		return ready.Limit(&tr.service.Spec), has
 	}
 	return doubtTime, has
-}
-
-// mayBeWarmingUp reports whether a task has only just started, and responds with 503 where its predecessor responded well.
-// That keeps the old task running, but fails no update: a release may turn a maintenance mode on.
-func (tr *trial) mayBeWarmingUp(t *object.Task) bool {
-	isUnavailable := t.Served.Response == object.RespondsUnavailable
-	return isUnavailable && tr.responseBefore(t) == object.RespondsWell && tr.age(t) < doubtTime
 }
 
 // responseBefore returns how the task that t is compared with has responded to its node.

@@ -277,9 +277,9 @@ func TestVerdicts_TheNodesRequestStandsInForVisitors(t *testing.T) {
 		"visitors are served regardless": {old: well, next: broken, visits: "............", age: time.Minute, want: passes},
 		"its backend is starting":        {old: well, next: gateway, age: 9 * time.Minute, want: doubtful},
 		"its backend never starts":       {old: well, next: gateway, age: 11 * time.Minute, want: fails},
-		"it is warming up":               {old: well, next: object.RespondsUnavailable, visits: "............", want: doubtful},
-		"or in maintenance":              {old: well, next: object.RespondsUnavailable, age: time.Minute, want: passes},
-		"an error after maintenance":     {old: object.RespondsUnavailable, next: broken, age: time.Minute, want: fails},
+		"it is warming up":               {old: well, next: object.RespondsUnavailable, age: time.Minute, want: doubtful},
+		"it stays unavailable":           {old: well, next: object.RespondsUnavailable, age: 11 * time.Minute, want: fails},
+		"so was the old task":            {old: object.RespondsUnavailable, next: object.RespondsUnavailable, age: time.Minute, want: passes},
 		"it has stopped responding":      {old: well, next: object.RespondsNot, age: time.Minute, want: silent},
 	} {
 		task := newTask()

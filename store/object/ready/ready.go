@@ -61,9 +61,10 @@ func Of(e Evidence) State {
 	return Ready
 }
 
-// ServesNothing reports whether the task listens on none of its published ports, or does not respond on a route.
+// ServesNothing reports whether the task listens on none of its published ports, or responds on a route with a
+// server error or not at all.
 func (e Evidence) ServesNothing() bool {
-	return e.Serving == object.ServesNoPorts || e.Response == object.RespondsNot
+	return e.Serving == object.ServesNoPorts || e.Response == object.RespondsNot || e.Response.IsError()
 }
 
 // Stored returns the evidence on a task in the store.

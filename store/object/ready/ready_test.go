@@ -26,7 +26,9 @@ func TestOf(t *testing.T) {
 		"it is as deaf as the old one":   {ready.Evidence{State: running, Serving: object.ServesNoPorts}, ready.Ready},
 		"a first version is deaf":        {ready.Evidence{State: running, Serving: object.ServesNoPorts, MustAnswer: true}, ready.NotServing},
 		"a first version hangs":          {ready.Evidence{State: running, Response: object.RespondsNot, MustAnswer: true}, ready.NotServing},
-		"a first version answers it 500": {ready.Evidence{State: running, Response: object.RespondsWithError, MustAnswer: true}, ready.Ready},
+		"a first version answers it 500": {ready.Evidence{State: running, Response: object.RespondsWithError, MustAnswer: true}, ready.NotServing},
+		"or 503":                         {ready.Evidence{State: running, Response: object.RespondsUnavailable, MustAnswer: true}, ready.NotServing},
+		"it fails as the old one does":   {ready.Evidence{State: running, Response: object.RespondsWithError}, ready.Ready},
 	} {
 		if got := ready.Of(tt.Evidence); got != tt.want {
 			t.Errorf("%s: got %v, want %v", name, got, tt.want)
