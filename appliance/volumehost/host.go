@@ -9,6 +9,7 @@ import (
 
 	"skep/appliance/wire/volumerpc"
 	"skep/exec/containers/fileaccess"
+	"skep/exec/containers/seed"
 	"skep/exec/room"
 	"skep/exec/stdio"
 	"skep/exec/tasks"
@@ -71,6 +72,7 @@ type Host struct {
 	pull    func(context.Context, *object.Revision) error
 	stat    func(ctx context.Context, source string) volumerpc.PathKind
 	uploads fileaccess.Uploads
+	seeds   seed.Watcher
 	log     *slog.Logger
 }
 

@@ -49,7 +49,7 @@ func (h *Host) List(ctx context.Context, backedUp ...string) (volumerpc.Inventor
 	h.churn.watch(backedUp)
 	var measurable []volumes.Held
 	for _, held := range h.volumes.Present() {
-		d := h.describe(held)
+		d := h.describe(ctx, held)
 		if d.Whole() && held.Role != volumes.Unpacked {
 			size := h.sizes.of(held.ID)
 			d.Size = size.Size
@@ -67,7 +67,7 @@ func (h *Host) List(ctx context.Context, backedUp ...string) (volumerpc.Inventor
 }
 
 // describe returns the entry of a directory in the inventory, without its size.
-func (h *Host) describe(held volumes.Held) volumerpc.Held {
+func (h *Host) describe(ctx context.Context, held volumes.Held) volumerpc.Held {
 	d := volumerpc.Held{
 		Ref: volumerpc.Ref(held.Ref), Role: volumerpc.Role(held.Role), Taken: held.Taken, Size: unmeasured.Size, Files: unmeasured.Files,
 		Lineage: held.Lineage, Empty: held.Empty(), Sent: held.Sent, LeftEmpty: held.LeftEmpty,
@@ -78,6 +78,7 @@ func (h *Host) describe(held volumes.Held) volumerpc.Held {
 	d.Unconfirmed = !h.volumes.Confirmed(held)
 	d.Found = h.volumes.Found(held)
 	d.Vacant, d.HasSocket = vacancy(held.Data)
+	d.Vacant = d.Vacant || h.seeds.Unchanged(ctx, held.Data)
 	d.Uploaded, d.Reowned = h.uploads.Unchanged(held.Data)
 	d.Mirrored = h.hasMirror(held.ID)
 	// A container that is no task is not stopped for a move, and would keep the home from being closed.

@@ -63,7 +63,8 @@ type Held struct {
 	// Unconfirmed is set while tasks wait for [Nodes.Confirm]. Found is set if the node's process
 	// found the home on its disk, and did not make it the home itself.
 	Unconfirmed, Found bool `json:",omitzero"`
-	// Vacant is set if it has no data now: nothing but folders, sockets and their lock files.
+	// Vacant is set if it has no data now: nothing but folders, sockets and their lock files, or exactly the files of
+	// an image.
 	Vacant bool `json:",omitzero"`
 	// HasSocket is set if it is vacant, and has a socket or a pipe. Version 1.2.0 does not report it.
 	HasSocket bool `json:",omitzero"`
