@@ -1,12 +1,15 @@
 package engine_test
 
 import (
+	"context"
 	"testing"
 
 	"github.com/moby/moby/api/types/mount"
+	"github.com/moby/moby/api/types/registry"
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/admin/api"
+	"skep/admin/engine"
 	"skep/store/homes"
 	"skep/store/labelspec"
 	"skep/store/object"
@@ -61,6 +64,9 @@ func TestData_ARenamedServiceDoesNotLeaveItsAnonymousVolume(t *testing.T) {
 	// Docker's client prunes first.
 	w.do("DELETE /services/s_db", "", "")
 	w.put(inStack("s_pg", "db"), labelspec.Anywhere+"="+volume)
+	replaced := inStack("s_db", "db")
+	replaced.TaskTemplate.ContainerSpec.Mounts = []mount.Mount{{Type: mount.TypeVolume, Source: "s_new", Target: "/rows"}}
+	w.put(replaced, labelspec.Anywhere+"="+volume)
 	w.put(inStack("s_other", "db2"), "")
 	w.put(inStack("s_fresh", "db", labelspec.Anywhere+"="+volume), "")
 	w.set(volume, func(v *object.Volume) { v.Vacant = object.VacantSoFar })
@@ -152,6 +158,8 @@ func TestData_AGlobalServiceOnOneNodeKeepsItsData(t *testing.T) {
 	w.runHere("db")
 	w.put(db("node1", "renamed"), labelspec.Anywhere+"=pg")
 	w.put(db("wrk1", "pg"), "allow that node, or give the service the label "+labelspec.Anywhere+"=pg")
+	w.put(withServiceLabels(withImage(db("node1", "pg"), "db"), labelspec.Anywhere+"=pg"), "")
+	w.put(withServiceLabels(withImage(db("wrk1", "pg"), "db"), labelspec.Anywhere+"=pg"), labelspec.Anywhere+"=pg,/rows")
 	w.put(db("none", "pg"), "") // that is how a global service is switched off
 }
 
@@ -166,4 +174,29 @@ func TestData_AProjectsDatabaseGetsNoEmptyReplica(t *testing.T) {
 	label := labelspec.Anywhere + "=/data0"
 	w.put(db(2), label)
 	w.put(db(2, label), "")
+}
+
+func TestData_ANewImagesVolumeHidesNoData(t *testing.T) {
+	w := newVolumeSwarm(t, func(c *engine.Config) {
+		c.DeclaredVolumes = func(_ context.Context, image string, _ *registry.AuthConfig) ([]string, error) {
+			return map[string][]string{"below": {"/data0/rows"}, "below2": {"/data0/rows"}, "same": {"/data0"}}[image], nil
+		}
+	})
+	w.loseWorker()
+	db := func(image string) swarm.ServiceSpec { return withImage(withMounts("db", 1, named("pg")), image) }
+	w.put(db("base"), "")
+	w.settle("pg", w.m.nodeID)
+	w.put(db("same"), "")
+	w.put(db("below"), labelspec.Anywhere+"=/data0/rows")
+
+	kept := db("below")
+	part := mount.Mount{Type: mount.TypeVolume, Source: "pg", Target: "/data0/rows", VolumeOptions: &mount.VolumeOptions{Subpath: "rows"}}
+	kept.TaskTemplate.ContainerSpec.Mounts = append(kept.TaskTemplate.ContainerSpec.Mounts, part)
+	w.put(kept, "")
+
+	// A service that has always had that VOLUME can be updated.
+	always := func(image string) swarm.ServiceSpec { return withImage(withMounts("always", 1, named("files")), image) }
+	w.put(always("below"), "")
+	w.settle("files", w.m.nodeID)
+	w.put(always("below2"), "")
 }

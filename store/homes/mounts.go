@@ -32,6 +32,16 @@ func Volumes(spec *swarm.TaskSpec) (names []string) {
 	return names
 }
 
+// WrittenOnNode returns those of the [Volumes] of a spec to which its tasks write.
+func WrittenOnNode(spec *swarm.ServiceSpec) (names []string) {
+	for _, m := range object.MountsOf(&spec.TaskTemplate) {
+		if name := dataOf(m); name != "" && !m.ReadOnly {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
 // MountsData reports whether a spec mounts data of its node. Unlike [Volumes], it also counts read-only bind mounts.
 func MountsData(spec *swarm.TaskSpec) bool {
 	return slices.ContainsFunc(object.MountsOf(spec), func(m mount.Mount) bool { return dataOf(m) != "" })

@@ -75,9 +75,6 @@ func Excluded(s *store.Snapshot, old *object.Service, spec swarm.ServiceSpec) (_
 	if !MountsData(&spec.TaskTemplate) || object.ScaledToZero(&spec) {
 		return Trace{}, false
 	}
-	if spec.Mode.Global != nil && old != nil {
-		return abandoned(s, old, svc)
-	}
 	for _, tr := range homesOf(s, svc) {
 		n, ok := s.Nodes.Get(tr.Task.NodeID)
 		if !ok || !Exclusive(svc, tr.Volume) || swarmvolumes.Named(s, Name(s, tr)) != nil {
@@ -91,24 +88,21 @@ func Excluded(s *store.Snapshot, old *object.Service, spec swarm.ServiceSpec) (_
 	return Trace{}, false
 }
 
-// abandoned returns a trace of a global service that ran on a single node, if next would run on others instead. Such a service
-// is often a database that a constraint pins to its node.
-func abandoned(s *store.Snapshot, old, next *object.Service) (_ Trace, found bool) {
-	var running []*object.Task
-	for t := range s.Tasks.By(store.ByService, old.ID) {
-		if active(t) && Ran(t) {
-			running = append(running, t)
-		}
+// LeavesOnlyNode returns the ID of the only node on which a global service runs, if spec would run it on others instead. old
+// may be nil.
+func LeavesOnlyNode(s *store.Snapshot, old *object.Service, spec *swarm.ServiceSpec) (node string, leaves bool) {
+	if old == nil || spec.Mode.Global == nil {
+		return "", false
 	}
-	onNode := Volumes(&next.Spec.TaskTemplate)
-	data := slices.DeleteFunc(unguarded(s, next), func(name string) bool { return !slices.Contains(onNode, name) })
-	if len(running) != 1 || len(data) == 0 {
-		return Trace{}, false
+	running := Running(s, old)
+	if len(running) != 1 {
+		return "", false
 	}
-	placement := object.NewPlacement(next.Spec.TaskTemplate.Placement)
-	n, isMember := s.Nodes.Get(running[0].NodeID)
-	leaves := isMember && object.NewPlacement(old.Spec.TaskTemplate.Placement).Allows(n) && !placement.Allows(n)
-	return Trace{running[0], data[0]}, leaves && slices.ContainsFunc(slices.Collect(s.Nodes.All()), placement.Allows)
+	placement := object.NewPlacement(spec.TaskTemplate.Placement)
+	n, isMember := s.Nodes.Get(running[0])
+	isExcluded := isMember && object.NewPlacement(old.Spec.TaskTemplate.Placement).Allows(n) && !placement.Allows(n)
+	// Without any node, the service is only switched off.
+	return running[0], isExcluded && slices.ContainsFunc(slices.Collect(s.Nodes.All()), placement.Allows)
 }
 
 // Claim returns n with a mark that leads the only task of a service to a volume on it, or nil if it has no space for one.

@@ -29,7 +29,10 @@ func (a *API) dataStep() pipeline.Step {
 		if c.Is(pipeline.Rollback) {
 			return checkRollback(c)
 		}
-		return cmp.Or(checkMountsKept(c), a.checkAnonymousLeft(ctx, c), checkWriterAdded(c), a.checkTwins(ctx, c), checkDataReachable(c), checkCommonNode(c))
+		return cmp.Or(
+			checkMountsKept(c), a.checkAnonymousLeft(ctx, c), a.checkDeclaredBelow(ctx, c), checkDataReachable(c), a.checkGlobalStays(ctx, c),
+			checkWriterAdded(c), a.checkTwins(ctx, c), checkCommonNode(c),
+		)
 	}}
 }
 
@@ -99,13 +102,46 @@ func (a *API) checkAnonymousLeft(ctx context.Context, c *pipeline.Change) error 
 			continue
 		}
 		_, serviceExists := swarmstate.ExactlyNamed(c.State.Services, service)
-		hasOwn := volumes.Named(c.State, object.AnonymousName(c.Spec.Name, target)) != nil // as after 'stack rm'
-		if serviceExists || hasOwn || len(volumes.NewUsage(c.State).Users(v)) > 0 {
+		if serviceExists || len(volumes.NewUsage(c.State).Users(v)) > 0 {
 			continue
 		}
-		if slices.Contains(object.AnonymousTargets(&c.Spec.TaskTemplate, a.declaredPaths(ctx, c.Spec, c.Auth)), target) {
+		// After 'stack rm', each service finds its own volume, unless its file has got a new one for that path.
+		hasOwn := volumes.Named(c.State, object.AnonymousName(c.Spec.Name, target)) != nil
+		replacesOwn := service == c.Spec.Name && getsNewVolume(c, target)
+		if replacesOwn || !hasOwn && slices.Contains(object.AnonymousTargets(&c.Spec.TaskTemplate, a.declaredPaths(ctx, c.Spec, c.Auth)), target) {
 			return refuseUnlessAnywhere(c, v.Name, "service %s would start with an empty %s, where the removed service %s has left its data in volume %s: %s",
 				c.Spec.Name, target, service, v.Name, release.MountByName)
+		}
+	}
+	return nil
+}
+
+// getsNewVolume reports whether a service mounts a named volume at a path, of whose data the swarm knows nothing.
+func getsNewVolume(c *pipeline.Change, target string) bool {
+	volume := release.PlaceAt(c.Spec, target).Volume
+	v := volumes.Named(c.State, volume)
+	return volume != "" && !volumes.BySlot(&mount.Mount{Source: volume}) && (v == nil || v.Home == "")
+}
+
+// checkDeclaredBelow refuses an image with a new VOLUME inside a mount that has data, because that volume would hide it.
+func (a *API) checkDeclaredBelow(ctx context.Context, c *pipeline.Change) error {
+	if c.Old == nil || ContainerOf(c.Old.Spec).Image == ContainerOf(*c.Spec).Image || !homes.HasRun(c.State, c.Old) {
+		return nil
+	}
+	former := volumes.AllMounts(c.State, c.Spec.Name, &c.Old.Spec.TaskTemplate)
+	if !slices.ContainsFunc(former, func(m mount.Mount) bool { return homes.DataOf(c.State, c.Old, m) != "" }) {
+		return nil
+	}
+	isAnywhere := labelspec.DataAnywhere(c.Spec.Labels)
+	for _, target := range object.AnonymousTargets(&c.Spec.TaskTemplate, a.declaredPaths(ctx, c.Spec, cmp.Or(c.Auth, c.Old.Auth))) {
+		outer, covers := release.Covered(former, mount.Mount{Type: mount.TypeVolume, Source: "new", Target: target})
+		data := homes.DataOf(c.State, c.Old, outer)
+		if !covers || data == "" || isAnywhere(data) || isAnywhere(target) {
+			continue
+		}
+		if !slices.Contains(object.AnonymousTargets(&c.Old.Spec.TaskTemplate, a.declaredPaths(ctx, &c.Old.Spec, c.Old.Auth)), target) {
+			return refuseUnlessAnywhere(c, target, "service %s has its data at %s in %s, and the new image's VOLUME would hide what is at %s: mount that part of it there too",
+				c.Spec.Name, outer.Target, labelspec.DescribeData(data), target)
 		}
 	}
 	return nil
@@ -160,6 +196,23 @@ func checkDataReachable(c *pipeline.Change) error {
 	}
 	return refuseUnlessAnywhere(c, tr.Volume, "service %s has its data in %s on %s, where it could no longer run: %s",
 		c.Spec.Name, labelspec.DescribeData(data), node, remedy)
+}
+
+// checkGlobalStays refuses to move a global service with data away from its only node. Such a service is often a
+// database that a constraint pins there.
+func (a *API) checkGlobalStays(ctx context.Context, c *pipeline.Change) error {
+	node, leaves := homes.LeavesOnlyNode(c.State, c.Old, c.Spec)
+	if !leaves {
+		return nil
+	}
+	anonymous := object.AnonymousTargets(&c.Old.Spec.TaskTemplate, a.declaredPaths(ctx, &c.Old.Spec, c.Old.Auth))
+	for _, data := range slices.Concat(homes.WrittenOnNode(c.Spec), anonymous) {
+		if !labelspec.DataAnywhere(c.Spec.Labels)(data) {
+			return refuseUnlessAnywhere(c, data, "service %s has its data in %s on %s, where it could no longer run: allow that node",
+				c.Spec.Name, labelspec.DescribeData(data), volumes.NodeName(c.State, node))
+		}
+	}
+	return nil
 }
 
 // checkCommonNode refuses a service that is new or begins to need several nodes, if its tasks cannot be on one node with
