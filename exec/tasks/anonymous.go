@@ -1,7 +1,9 @@
 package tasks
 
 import (
+	"cmp"
 	"context"
+	"path"
 	"slices"
 	"strings"
 	"time"
@@ -23,7 +25,9 @@ const leaderPatience = 30 * time.Second
 
 // anonymousVolumes returns the volumes that the task inherits, by their paths. If it would start a new local one instead,
 // it returns a temporary error that asks the leader for a swarm volume. The leader then replaces the task.
-func (c *Controller) anonymousVolumes(ctx context.Context, image string) (map[string]string, error) {
+//
+// The task of a global service gets local volumes with names instead, which are added to mounts.
+func (c *Controller) anonymousVolumes(ctx context.Context, image string, mounts *[]mount.Mount) (map[string]string, error) {
 	targets, err := c.keptTargets(ctx, image)
 	if len(targets) == 0 {
 		return nil, err
@@ -32,15 +36,39 @@ func (c *Controller) anonymousVolumes(ctx context.Context, image string) (map[st
 	if err != nil {
 		return nil, err
 	}
+	if isGlobal := c.a.Task.Slot == 0; isGlobal {
+		for _, target := range targets {
+			if name := c.globalName(target); cmp.Or(inherited[target], name) == name { // one from 1.2.0 has no name
+				*mounts = withSource(*mounts, target, name)
+			}
+		}
+		return inherited, nil
+	}
 	missing := slices.DeleteFunc(targets, func(target string) bool { return inherited[target] != "" })
 	if c.askedAt.IsZero() {
 		c.askedAt = time.Now()
 	}
-	isGlobal := c.a.Task.Slot == 0 // its volumes are meant to be local
-	if len(missing) > 0 && !isGlobal && time.Since(c.askedAt) < leaderPatience {
+	if len(missing) > 0 && time.Since(c.askedAt) < leaderPatience {
 		return nil, errkind.Errorf(taskerr.ErrTemporary, "%s", object.AwaitsVolumes(missing))
 	}
 	return inherited, nil
+}
+
+// globalName returns the name of the local volume that keeps an anonymous volume of a global service. By that name the
+// next task finds it even if no container of the service is left.
+func (c *Controller) globalName(target string) string {
+	return object.AnonymousPrefix(c.a.Revision.Service.Name, target) + ".0"
+}
+
+// withSource returns mounts with a named volume in place of the anonymous one at target.
+func withSource(mounts []mount.Mount, target, name string) []mount.Mount {
+	i := slices.IndexFunc(mounts, func(m mount.Mount) bool { return path.Clean(m.Target) == target })
+	if i < 0 {
+		return append(slices.Clip(mounts), mount.Mount{Type: mount.TypeVolume, Source: name, Target: target})
+	}
+	mounts = slices.Clone(mounts)
+	mounts[i].Source = name
+	return mounts
 }
 
 // keptTargets returns the paths of the task's anonymous volumes that have no record, and must outlive the task. There are
@@ -108,7 +136,7 @@ func (c *Controller) stopPredecessors(ctx context.Context, in container.InspectR
 	_, handsOn := c.a.Revision.Service.Labels[labelspec.HandsOn]
 	anonymous := slices.DeleteFunc(slices.Clone(in.Mounts), func(m container.MountPoint) bool {
 		isNamed := func(given mount.Mount) bool { return given.Source == m.Name }
-		return m.Type != mount.TypeVolume || slices.ContainsFunc(in.HostConfig.Mounts, isNamed)
+		return m.Type != mount.TypeVolume || slices.ContainsFunc(in.HostConfig.Mounts, isNamed) && m.Name != c.globalName(m.Destination)
 	})
 	if !handsOn || len(anonymous) == 0 {
 		return nil

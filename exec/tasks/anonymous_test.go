@@ -45,7 +45,7 @@ func TestAnonymousVolumes_AreInheritedOrAskedFor(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			c, node := controller(t, &box{}, 80), &history{}
-			c.a.Task.Replaces = "old"
+			c.a.Task.Replaces, c.a.Task.Slot = "old", 1
 			c.a.Revision.Service.Labels = tt.labels
 			c.a.Revision.Spec.ContainerSpec.Mounts = nil
 			c.x.Containers = node
@@ -56,7 +56,7 @@ func TestAnonymousVolumes_AreInheritedOrAskedFor(t *testing.T) {
 					Mounts: []container.MountPoint{{Type: "volume", Name: "abc", Destination: tt.had}},
 				}}
 			}
-			_, err := c.anonymousVolumes(t.Context(), "db")
+			_, err := c.anonymousVolumes(t.Context(), "db", nil)
 			var asks []string
 			if errors.Is(err, taskerr.ErrTemporary) {
 				asks = object.AwaitedVolumes(swarm.TaskStatus{State: swarm.TaskStatePreparing, Err: err.Error()})
@@ -65,7 +65,7 @@ func TestAnonymousVolumes_AreInheritedOrAskedFor(t *testing.T) {
 				t.Errorf("%s: asks for %q after %d listings, want %q after %d", name, asks, node.lists, tt.asks, tt.lists)
 			}
 			<-time.After(leaderPatience)
-			if inherited, err := c.anonymousVolumes(t.Context(), "db"); err != nil || tt.had != "" && inherited[tt.had] != "abc" {
+			if inherited, err := c.anonymousVolumes(t.Context(), "db", nil); err != nil || tt.had != "" && inherited[tt.had] != "abc" {
 				t.Errorf("%s: without an answer it inherits %v: %v", name, inherited, err)
 			}
 		})

@@ -101,7 +101,7 @@ func (c *Controller) Prepare(ctx context.Context) error {
 		return err
 	}
 	markFallback(req.Labels, doubt)
-	inherited, err := c.anonymousVolumes(ctx, req.Image)
+	inherited, err := c.anonymousVolumes(ctx, req.Image, &req.HostConfig.Mounts)
 	if err != nil {
 		return err
 	}
