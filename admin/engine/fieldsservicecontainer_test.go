@@ -71,12 +71,12 @@ func mountFields(s *serviceWorld) []field {
 		return field{"TaskTemplate.ContainerSpec.Mounts[]." + path, `{"TaskTemplate":{"ContainerSpec":{"Mounts":[{"Target":"/m",` + set + `}]}}}`, becomes}
 	}
 	options := func(kind, path, set string) field {
-		given := map[string]string{"Bind": `"Type":"bind","Source":"/s"`, "Volume": `"Type":"volume"`, "Tmpfs": `"Type":"tmpfs"`}[kind]
+		given := map[string]string{"Bind": `"Type":"bind","Source":"/s","ReadOnly":true`, "Volume": `"Type":"volume"`, "Tmpfs": `"Type":"tmpfs"`}[kind]
 		return m(kind+"Options."+path, given+`,"`+kind+`Options":{`+set+`}`, s.runs(set))
 	}
 	return []field{
 		m("Type", `"Type":"tmpfs"`, s.runs(`"Mounts":[{"Type":"tmpfs","Target":"/m"}]`)),
-		m("Source", `"Type":"bind","Source":"/s"`, s.runs(`"Source":"/s"`)),
+		m("Source", `"Type":"bind","Source":"/s","ReadOnly":true`, s.runs(`"Source":"/s"`)),
 		m("Target", `"Type":"tmpfs","Target":"/n"`, s.runs(`"Target":"/n"`)),
 		m("ReadOnly", `"Type":"tmpfs","ReadOnly":true`, s.runs(`"ReadOnly":true`)),
 		m("Consistency", `"Type":"tmpfs","Consistency":"cached"`, s.told("a matter of Docker on other systems than Linux")),

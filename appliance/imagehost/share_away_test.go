@@ -66,7 +66,7 @@ func TestPull_AsksNoRegistryForAnID(t *testing.T) {
 	n.pull(t, commit)
 	for _, ref := range []string{id(1).String(), id(1).String()[:15], id(1).Encoded()[:12]} {
 		_, ofResolve := n.Resolve(t.Context(), ref, nil)
-		_, ofVolumes := n.DeclaredVolumes(t.Context(), ref, nil)
+		_, ofVolumes := n.Service.DeclaredVolumes(t.Context(), ref, nil)
 		for _, err := range []error{n.PullForUse(t.Context(), ref, "", nil, nil), ofResolve, ofVolumes} {
 			if !errors.Is(err, registry.ErrImageID) {
 				t.Errorf("%s: %v", ref, err)
