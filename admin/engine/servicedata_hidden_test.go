@@ -88,6 +88,7 @@ func TestData_ANewMountHidesNoData(t *testing.T) {
 	}{
 		"a volume":         {added: mount.Mount{Type: mount.TypeVolume, Source: "new", Target: "/data0/rows"}, refusal: labelspec.Anywhere + "=/data0/rows"},
 		"a directory":      {added: mount.Mount{Type: mount.TypeBind, Source: "/srv/new", Target: "/data0/rows/"}, refusal: labelspec.Anywhere + "=/data0/rows"},
+		"without a name":   {added: mount.Mount{Type: mount.TypeVolume, Target: "/data0/rows"}, refusal: labelspec.Anywhere + "=/data0/rows"},
 		"with the label":   {added: mount.Mount{Type: mount.TypeVolume, Source: "new", Target: "/data0/rows"}, label: "/data0/rows"},
 		"a read-only file": {added: mount.Mount{Type: mount.TypeBind, Source: "/srv/a.conf", Target: "/data0/a.conf", ReadOnly: true}},
 		"next to it":       {added: mount.Mount{Type: mount.TypeVolume, Source: "new", Target: "/data01"}},
@@ -199,4 +200,29 @@ func TestData_ANewImagesVolumeHidesNoData(t *testing.T) {
 	w.put(always("below"), "")
 	w.settle("files", w.m.nodeID)
 	w.put(always("below2"), "")
+}
+
+func TestData_ADataStoreWithOtherOptionsIsTheSameProgram(t *testing.T) {
+	for port, refusal := range map[string]string{"5432/tcp": labelspec.Shared + "=/srv/pg", "8080/tcp": ""} {
+		w := newVolumeSwarm(t, func(c *engine.Config) {
+			c.ExposedPorts = func(context.Context, string, *registry.AuthConfig) ([]string, error) { return []string{port}, nil }
+		})
+		w.loseWorker()
+		directory := mount.Mount{Type: mount.TypeBind, Source: "/srv/pg"}
+		first, second := withMounts("first", 1, directory), withMounts("second", 1, directory)
+		first.Mode = swarm.ServiceMode{Global: &swarm.GlobalService{}}
+		second.TaskTemplate.ContainerSpec.Args = []string{"-c", "max_connections=50"}
+		w.put(first, "")
+		w.put(second, refusal)
+	}
+}
+
+func TestData_AVolumeThatAStackSharesCanBeAdopted(t *testing.T) {
+	for stack, refusal := range map[string]string{"s": "", "other": "would both write"} {
+		w := newDataSwarm(t)
+		w.do("POST /volumes/create", `{"Name":"old"}`, "")
+		w.put(withServiceLabels(withMounts("s_web", 1, named("old")), api.StackLabel+"=s"), "")
+		w.put(withServiceLabels(withImage(withMounts("worker", 1, named("old")), "other"), api.StackLabel+"="+stack), "")
+		w.do("POST /skep/volumes/old/adopt", api.AdoptRequest{Node: "node1"}, refusal)
+	}
 }

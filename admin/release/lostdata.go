@@ -128,7 +128,7 @@ func Covered(former []mount.Mount, m mount.Mount) (outer mount.Mount, covers boo
 		}
 	}
 	// A read-only mount is usually a configuration file. A VOLUME of the image has always been a mount, if without a name.
-	isForData := !m.ReadOnly && PlaceOf(m) != Place{} && !strings.Contains(m.Source, "_anon.")
+	isForData := object.IsAnonymous(m) || !m.ReadOnly && PlaceOf(m) != Place{} && !object.IsAnonymousName(m.Source)
 	hadData := !outer.ReadOnly && PlaceOf(outer) != Place{}
 	return outer, isForData && hadData && PlaceOf(m) != placeBelow(outer, target)
 }

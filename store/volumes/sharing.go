@@ -55,6 +55,18 @@ func ShareAmongServices(v *object.Volume, by *swarm.ServiceSpec) {
 	}
 }
 
+// KeepSharing lets the services that write to a local volume continue after its adoption as v, if they are of one stack or
+// one of them allows that by its label.
+func KeepSharing(v *object.Volume, claims []Claim) {
+	writers := slices.DeleteFunc(slices.Clone(claims), func(c Claim) bool { return !writes(c) })
+	hasOtherWriter := slices.ContainsFunc(writers, func(c Claim) bool { return c.Service != writers[0].Service })
+	hasStranger := slices.ContainsFunc(writers, func(c Claim) bool { return !inOneStack(c, writers[0]) })
+	isAllowed := slices.ContainsFunc(writers, func(c Claim) bool { return isListedShared(c.Service, c.Name, c.Mount) })
+	if isAllowed || hasOtherWriter && !hasStranger {
+		ShareAmongServices(v, &writers[0].Service.Spec)
+	}
+}
+
 // StopsFirst returns the name of a volume that forces svc to be updated in the order stop-first, or "".
 func StopsFirst(s *store.Snapshot, svc *object.Service) string {
 	for _, use := range UsesIn(s, svc, 1) {

@@ -81,7 +81,7 @@ func (a *API) checkDeclaredBelow(ctx context.Context, c *pipeline.Change) error 
 	}
 	isAnywhere := labelspec.DataAnywhere(c.Spec.Labels)
 	for _, target := range object.AnonymousTargets(&c.Spec.TaskTemplate, a.declaredPaths(ctx, c.Spec, cmp.Or(c.Auth, c.Old.Auth))) {
-		outer, covers := release.Covered(former, mount.Mount{Type: mount.TypeVolume, Source: "new", Target: target})
+		outer, covers := release.Covered(former, mount.Mount{Type: mount.TypeVolume, Target: target})
 		data := homes.DataOf(c.State, c.Old, outer)
 		if !covers || data == "" || isAnywhere(data) || isAnywhere(target) {
 			continue

@@ -15,6 +15,7 @@ import (
 
 	"skep/admin/engine/pipeline"
 	"skep/store"
+	"skep/store/datastore"
 	"skep/store/errkind"
 	"skep/store/homes"
 	"skep/store/labelspec"
@@ -22,15 +23,15 @@ import (
 	"skep/store/volumes"
 )
 
-// checkTwins refuses a change that makes its service the twin of one with a single task.
+// checkTwins refuses a change that makes its service the twin of one with a single task, in all or on each node.
 func (a *API) checkTwins(ctx context.Context, c *pipeline.Change) error {
-	if len(object.MountsOf(&c.Spec.TaskTemplate)) == 0 {
+	if len(volumes.AllMounts(c.State, c.Spec.Name, &c.Spec.TaskTemplate)) == 0 {
 		return nil
 	}
 	next, stack := pipeline.Drafted(c.Old, *c.Spec), c.Spec.Labels[volumes.StackLabel]
 	for other := range c.State.Services.All() {
-		data := dataOfTwins(c.State, other, next)
-		if data == "" || c.Old != nil && dataOfTwins(c.State, other, c.Old) != "" {
+		data := a.dataOfTwins(ctx, c.State, other, next)
+		if data == "" || c.Old != nil && a.dataOfTwins(ctx, c.State, other, c.Old) != "" {
 			continue
 		}
 		remedy := "give it data of its own"
@@ -46,21 +47,22 @@ func (a *API) checkTwins(ctx context.Context, c *pipeline.Change) error {
 	return nil
 }
 
-// dataOfTwins returns the volume or directory on which svc could run the program of single, a service with one task, or "".
-func dataOfTwins(s *store.Snapshot, single, svc *object.Service) string {
-	areTwo := single.ID != svc.ID && !single.PendingDelete
-	bothRun := !object.ScaledToZero(&single.Spec) && !object.ScaledToZero(&svc.Spec)
-	if !areTwo || !bothRun || !object.HasOneTask(&single.Spec) || !runsSameCommand(ContainerOf(single.Spec), ContainerOf(svc.Spec)) {
+// dataOfTwins returns the volume or directory on which svc could run the program of first, or "".
+func (a *API) dataOfTwins(ctx context.Context, s *store.Snapshot, first, svc *object.Service) string {
+	areTwo := first.ID != svc.ID && !first.PendingDelete
+	bothRun := !object.ScaledToZero(&first.Spec) && !object.ScaledToZero(&svc.Spec)
+	writesAlone := object.HasOneTask(&first.Spec) || first.Spec.Mode.Global != nil
+	if !areTwo || !bothRun || !writesAlone {
 		return ""
 	}
-	data := homes.WrittenByBoth(s, single, svc)
-	if data == "" {
+	data := homes.WrittenByBoth(s, first, svc)
+	if data == "" || !a.runsSameProgram(ctx, first, ContainerOf(svc.Spec)) {
 		return ""
 	}
 	// The members of a replicated database use one path, each on a node of its own.
-	first, second := object.NewPlacement(single.Spec.TaskTemplate.Placement), object.NewPlacement(svc.Spec.TaskTemplate.Placement)
+	ofFirst, ofSecond := object.NewPlacement(first.Spec.TaskTemplate.Placement), object.NewPlacement(svc.Spec.TaskTemplate.Placement)
 	for n := range s.Nodes.All() {
-		if first.Allows(n) && second.Allows(n) {
+		if ofFirst.Allows(n) && ofSecond.Allows(n) {
 			return data
 		}
 	}
@@ -78,9 +80,23 @@ func (a *API) looksRenamed(ctx context.Context, c *pipeline.Change, old *object.
 	return slices.Equal(ContainerOf(old.Spec).Env, ContainerOf(*c.Spec).Env) || len(a.declaredPaths(ctx, &old.Spec, old.Auth)) > 0
 }
 
-// runsSameCommand reports whether two containers run one command, in any versions of one image.
-func runsSameCommand(a, b *swarm.ContainerSpec) bool {
-	return slices.Equal(a.Command, b.Command) && slices.Equal(a.Args, b.Args) && repositoryOf(a.Image) == repositoryOf(b.Image)
+// runsSameProgram reports whether a container runs the command of svc, in any version of its image. The arguments of
+// a data store do not count, because they usually only tune it.
+func (a *API) runsSameProgram(ctx context.Context, svc *object.Service, theirs *swarm.ContainerSpec) bool {
+	own := ContainerOf(svc.Spec)
+	if repositoryOf(own.Image) != repositoryOf(theirs.Image) || !slices.Equal(own.Command, theirs.Command) {
+		return false
+	}
+	if slices.Equal(own.Args, theirs.Args) {
+		return true
+	}
+	if a.ExposedPorts == nil {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, LookupTimeout)
+	defer cancel()
+	ports, _ := a.ExposedPorts(ctx, own.Image, svc.Auth) // an outage of its registry must refuse no change
+	return datastore.Is(ports)
 }
 
 func repositoryOf(image string) string {

@@ -124,6 +124,9 @@ func adoption(s *store.Snapshot, name, node string, options map[string]string) (
 	if err = volumes.CheckCompanions(s, e.New, claims); err != nil {
 		return nil, err
 	}
+	if _, isChosen := options["shared"]; !isChosen {
+		volumes.KeepSharing(e.New, claims)
+	}
 	return e, e.SetOptions(withOptions(e.New.Options, options))
 }
 
