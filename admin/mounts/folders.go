@@ -10,7 +10,6 @@ import (
 	"github.com/docker/cli/cli/compose/types"
 
 	"skep/admin/api"
-	"skep/admin/release"
 	"skep/exec/filetree"
 	"skep/store/labelspec"
 	"skep/store/object"
@@ -51,7 +50,7 @@ func volumeName(stack, key string) string { return object.NameForPath(stack+"_di
 // folderFor returns the volume that stands for exactly the path of a mount. The swarm may have it already.
 func folderFor(s *Swarm, m *Path) *Folder {
 	name := volumeName(s.Stack, m.Key)
-	runsAsFile := release.PlaceOf(m.running) == release.Place{Volume: name, Path: filepath.Base(m.Source)}
+	runsAsFile := object.PlaceOf(m.running) == object.Place{Volume: name, Path: filepath.Base(m.Source)}
 	labelledAsFile := s.Volumes[name].Labels[labelspec.File] != ""
 	staysFile := runsAsFile && !m.Here.HasFiles()
 	isFile := m.Here.IsFile() || labelledAsFile || staysFile

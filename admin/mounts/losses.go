@@ -106,7 +106,7 @@ func (v *Folder) takesOver(l release.Loss) bool {
 	return copiesFromNode && (v.File || l.Before.Path == path.Join(v.From.Path, l.Now.Path))
 }
 
-func (s *Swarm) contentAt(at release.Place, inspect func(volume string) Content) Content {
+func (s *Swarm) contentAt(at object.Place, inspect func(volume string) Content) Content {
 	switch record := s.Volumes[at.Volume]; {
 	case at.Volume == "":
 		return s.contentOnNodes(at.Path)
@@ -135,7 +135,7 @@ func (s *Swarm) contentOnNodes(name string) Content {
 func remark(l release.Loss, before Record) string {
 	hasBackups, hasCopies := before.Options["backup"] != "", cmp.Or(before.Options["copies"], "1") != "1"
 	switch {
-	case l.MovedTo != "", l.Now == release.Place{}, l.Now.Volume == l.Before.Volume: // the description says it all
+	case l.MovedTo != "", l.Now == object.Place{}, l.Now.Volume == l.Before.Volume: // the description says it all
 	case l.Before.Volume == "":
 		return " (a bind-mounted directory is copied into its new volume only if an admin deploys, and only from a single node that is up and runs this version of Skep)"
 	case hasBackups && hasCopies:

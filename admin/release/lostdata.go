@@ -16,48 +16,9 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/admin/api"
-	"skep/store/datapath"
 	"skep/store/labelspec"
 	"skep/store/object"
 )
-
-// Place is where a mount has its data: a volume and a path inside it or, if Volume is empty, a path on the node.
-type Place struct{ Volume, Path string }
-
-func (at Place) String() string {
-	switch {
-	case at.Volume == "":
-		return at.Path + " on a node"
-	case at.Path == "":
-		return "volume " + at.Volume
-	}
-	return at.Path + " in volume " + at.Volume
-}
-
-// PlaceOf returns the place of a mount. It is zero for a mount that keeps no data, such as a tmpfs or a socket.
-func PlaceOf(m mount.Mount) Place {
-	switch {
-	case m.Type == mount.TypeBind && datapath.Is(m.Source):
-		return Place{Path: path.Clean(m.Source)}
-	case m.Type == mount.TypeVolume && m.Source != "":
-		return Place{Volume: m.Source, Path: cmp.Or(m.VolumeOptions, &mount.VolumeOptions{}).Subpath}
-	}
-	return Place{}
-}
-
-// PlaceAt returns the place of a service's mount at a target, which is zero if it has none.
-func PlaceAt(spec *swarm.ServiceSpec, target string) Place {
-	for _, m := range mountsOf(spec) {
-		switch {
-		case path.Clean(m.Target) != path.Clean(target):
-		case m.Type == mount.TypeBind: // unlike in PlaceOf, any bind mount counts, because it hides the former data
-			return Place{Path: path.Clean(m.Source)}
-		default:
-			return PlaceOf(m)
-		}
-	}
-	return Place{}
-}
 
 func mountsOf(spec *swarm.ServiceSpec) []mount.Mount { return object.MountsOf(&spec.TaskTemplate) }
 
@@ -98,7 +59,7 @@ func (s Succession) FormerMounts(spec *swarm.ServiceSpec) (mounts []mount.Mount)
 // anonymousOf returns the mounts of the swarm volumes that keep the anonymous volumes of a running service.
 func (s Succession) anonymousOf(live *swarm.ServiceSpec) (mounts []mount.Mount) {
 	for name, labels := range s.Volumes {
-		if service, target := labelspec.AnonymousOf(labels); service == live.Name && PlaceAt(live, target) == (Place{}) {
+		if service, target := labelspec.AnonymousOf(labels); service == live.Name && object.PlaceAt(live, target) == (object.Place{}) {
 			mounts = append(mounts, mount.Mount{Type: mount.TypeVolume, Source: name, Target: target})
 		}
 	}
@@ -114,30 +75,6 @@ func (s Succession) hiddenAnonymous(live, spec *swarm.ServiceSpec) []mount.Mount
 			return path.Clean(m.Target) == old.Target && !isKept
 		})
 	})
-}
-
-// Covered returns the innermost of the former mounts of a service in which m, a new mount for data, would hide a directory.
-func Covered(former []mount.Mount, m mount.Mount) (outer mount.Mount, covers bool) {
-	target := path.Clean(m.Target)
-	for _, old := range former {
-		if path.Clean(old.Target) == target {
-			return outer, false // whatever is below has been hidden before
-		}
-		if isAbove := strings.HasPrefix(target, path.Clean(old.Target)+"/"); isAbove && len(old.Target) > len(outer.Target) {
-			outer = old
-		}
-	}
-	// A read-only mount is usually a configuration file. A VOLUME of the image has always been a mount, if without a name.
-	isForData := object.IsAnonymous(m) || !m.ReadOnly && PlaceOf(m) != Place{} && !object.IsAnonymousName(m.Source)
-	hadData := !outer.ReadOnly && PlaceOf(outer) != Place{}
-	return outer, isForData && hadData && PlaceOf(m) != placeBelow(outer, target)
-}
-
-// placeBelow returns the place of a path in the container that is below the target of m.
-func placeBelow(m mount.Mount, target string) Place {
-	at := PlaceOf(m)
-	at.Path = path.Join(at.Path, strings.TrimPrefix(target, path.Clean(m.Target)+"/"))
-	return at
 }
 
 // hasSameImage reports whether a running service and a wanted one use the same image repository. An image that is built
@@ -164,15 +101,12 @@ type Loss struct {
 	Service, Target string
 	ReadOnly        bool
 	// Before and Now are the places mounted at Target before and after the deploy. Now is zero if there is none.
-	Before, Now Place
+	Before, Now object.Place
 	// MovedTo is set if the service still mounts the data, but at this other target.
 	MovedTo string
 	// IsAnonymous is set if the file does not name the volume with the data.
 	IsAnonymous bool
 }
-
-// MountByName tells a user how to keep the data of an anonymous volume.
-const MountByName = "mount that volume by its name, in a stack as an external volume"
 
 // Losses returns the mounts, of all wanted services, whose data the deploy would take out of reach.
 func (s Succession) Losses() (losses []Loss) {
@@ -192,18 +126,18 @@ func lossesOf(stack string, former []mount.Mount, spec *swarm.ServiceSpec) (loss
 	for _, old := range former {
 		l := Loss{
 			Service: strings.TrimPrefix(spec.Name, stack+"_"), Target: old.Target, ReadOnly: old.ReadOnly,
-			Before: PlaceOf(old), Now: PlaceAt(spec, old.Target),
+			Before: object.PlaceOf(old), Now: object.PlaceAt(spec, old.Target),
 		}
 		// A read-only mount is a loss only if it is a volume, and other data takes its place.
-		onlyRead := old.ReadOnly && (l.Before.Volume == "" || l.Now == Place{})
-		hadNoData := l.Before == Place{}
+		onlyRead := old.ReadOnly && (l.Before.Volume == "" || l.Now == object.Place{})
+		hadNoData := l.Before == object.Place{}
 		losesNothing := hadNoData || l.Before == l.Now
 		isAnywhere := labelspec.DataAnywhere(spec.Labels)
 		isGivenUp := isAnywhere(cmp.Or(l.Before.Volume, l.Before.Path))
 		if losesNothing || onlyRead || isGivenUp {
 			continue
 		}
-		if i := slices.IndexFunc(mountsOf(spec), func(m mount.Mount) bool { return PlaceOf(m) == l.Before }); i >= 0 {
+		if i := slices.IndexFunc(mountsOf(spec), func(m mount.Mount) bool { return object.PlaceOf(m) == l.Before }); i >= 0 {
 			l.MovedTo = mountsOf(spec)[i].Target
 		}
 		losses = append(losses, l)
@@ -216,8 +150,8 @@ func coveredIn(stack string, former []mount.Mount, spec *swarm.ServiceSpec) (los
 	isAnywhere := labelspec.DataAnywhere(spec.Labels)
 	for _, m := range mountsOf(spec) {
 		target := path.Clean(m.Target)
-		if outer, covers := Covered(former, m); covers && !isAnywhere(outer.Source) && !isAnywhere(target) {
-			losses = append(losses, Loss{Service: strings.TrimPrefix(spec.Name, stack+"_"), Target: target, Before: placeBelow(outer, target), Now: PlaceOf(m)})
+		if outer, covers := object.Covered(former, m); covers && !isAnywhere(outer.Source) && !isAnywhere(target) {
+			losses = append(losses, Loss{Service: strings.TrimPrefix(spec.Name, stack+"_"), Target: target, Before: object.PlaceBelow(outer, target), Now: object.PlaceOf(m)})
 		}
 	}
 	return losses
@@ -228,11 +162,11 @@ func (l Loss) String() string {
 	switch {
 	case l.MovedTo != "":
 		instead = "would have it at " + l.MovedTo
-	case l.Now == Place{}:
+	case l.Now == object.Place{}:
 		instead = "would no longer mount it"
 	}
 	if l.IsAnonymous {
-		instead += " (to keep it, " + MountByName + ")"
+		instead += " (to keep it, " + object.MountByName + ")"
 	}
 	return fmt.Sprintf("%s has its data at %s in %s, and %s", l.Service, l.Target, l.Before, instead)
 }

@@ -101,7 +101,7 @@ func reserves(spec *swarm.ServiceSpec) bool {
 func shareWrites(a, b mount.Mount) bool {
 	isSame := a.Type == b.Type && path.Clean(a.Source) == path.Clean(b.Source)
 	eitherWrites := holdsData(a) || holdsData(b)
-	return isSame && PlaceOf(a) != Place{} && eitherWrites
+	return isSame && object.PlaceOf(a) != object.Place{} && eitherWrites
 }
 
 // blockerOfRemoval returns the service that a removal has to wait for, or "". statuses and due cover the earlier

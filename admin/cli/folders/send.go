@@ -18,7 +18,6 @@ import (
 	"skep/admin/api"
 	"skep/admin/cli/apiclient"
 	"skep/admin/mounts"
-	"skep/admin/release"
 	"skep/store/labelspec"
 	"skep/store/object"
 )
@@ -103,7 +102,7 @@ func (p *Plan) prepareFilled(ctx context.Context, v *volume) error {
 	}
 	for _, m := range v.Mounts {
 		mounted := slices.ContainsFunc(p.swarm.Container(m.Service).Mounts, func(deployed mount.Mount) bool {
-			return release.PlaceOf(deployed) == release.Place{Volume: v.Name, Path: v.Subpath(m.Source)}
+			return object.PlaceOf(deployed) == object.Place{Volume: v.Name, Path: v.Subpath(m.Source)}
 		})
 		comesWithVersion := v.sent && v.comparison != unedited
 		if m.Folder != v.Folder || mounted || comesWithVersion && (m.Here.HasFiles() || v.Homeless || p.swarm.Restricted) {

@@ -13,7 +13,6 @@ import (
 	"skep/admin/engine/pipeline"
 	"skep/admin/engine/stackstate"
 	"skep/admin/engine/swarmapi"
-	"skep/admin/release"
 	"skep/exec/filetree"
 	"skep/store"
 	"skep/store/errkind"
@@ -68,7 +67,7 @@ func lostMounts(s *store.Snapshot, old, spec swarm.ServiceSpec) (lost []string) 
 		ofFolder := v != nil && (v.Labels[labelspec.Folder] != "" || v.Labels[labelspec.File] != "")
 		wasAnonymous := m.Type == mount.TypeVolume && strings.HasPrefix(m.Source, old.Name+"_anon")
 		isDecided := slices.ContainsFunc(decided, func(d object.MountDecision) bool { return d.Service == old.Name && d.Data == m.Source })
-		if at := release.PlaceAt(&old, m.Target); (ofFolder || wasAnonymous || isDecided) && at != release.PlaceAt(&spec, m.Target) {
+		if at := object.PlaceAt(&old, m.Target); (ofFolder || wasAnonymous || isDecided) && at != object.PlaceAt(&spec, m.Target) {
 			lost = append(lost, "its data at "+m.Target)
 		}
 	}

@@ -13,7 +13,6 @@ import (
 
 	"skep/admin/api"
 	"skep/admin/engine/swarmapi"
-	"skep/admin/release"
 	"skep/store/datastore"
 	"skep/store/homes"
 	"skep/store/object"
@@ -45,7 +44,7 @@ func (p *planner) keepsDataStore(ctx context.Context, old *object.Service, spec 
 
 // hasData reports whether a task of svc has had a writable volume or directory.
 func (p *planner) hasData(svc *object.Service) bool {
-	holdsData := func(m mount.Mount) bool { return !m.ReadOnly && release.PlaceOf(m) != release.Place{} }
+	holdsData := func(m mount.Mount) bool { return !m.ReadOnly && object.PlaceOf(m) != object.Place{} }
 	return slices.ContainsFunc(volumes.AllMounts(p.state, svc.Spec.Name, &svc.Spec.TaskTemplate), holdsData) && homes.HasRun(p.state, svc)
 }
 

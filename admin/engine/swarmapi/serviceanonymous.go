@@ -15,7 +15,6 @@ import (
 
 	"skep/admin/engine/pipeline"
 	"skep/admin/engine/swarmstate"
-	"skep/admin/release"
 	"skep/store/datapath"
 	"skep/store/homes"
 	"skep/store/labelspec"
@@ -57,7 +56,7 @@ func (a *API) checkAnonymousLeft(ctx context.Context, c *pipeline.Change) error 
 		replacesOwn := service == c.Spec.Name && getsNewVolume(c, target)
 		if replacesOwn || !hasOwn && slices.Contains(object.AnonymousTargets(&c.Spec.TaskTemplate, a.declaredPaths(ctx, c.Spec, c.Auth)), target) {
 			return refuseUnlessAnywhere(c, v.Name, "service %s would start with an empty %s, where the removed service %s has left its data in volume %s: %s",
-				c.Spec.Name, target, service, v.Name, release.MountByName)
+				c.Spec.Name, target, service, v.Name, object.MountByName)
 		}
 	}
 	return nil
@@ -65,7 +64,7 @@ func (a *API) checkAnonymousLeft(ctx context.Context, c *pipeline.Change) error 
 
 // getsNewVolume reports whether a service mounts a named volume at a path, of whose data the swarm knows nothing.
 func getsNewVolume(c *pipeline.Change, target string) bool {
-	volume := release.PlaceAt(c.Spec, target).Volume
+	volume := object.PlaceAt(c.Spec, target).Volume
 	v := volumes.Named(c.State, volume)
 	return volume != "" && !volumes.BySlot(&mount.Mount{Source: volume}) && (v == nil || v.Home == "")
 }
@@ -81,7 +80,7 @@ func (a *API) checkDeclaredBelow(ctx context.Context, c *pipeline.Change) error 
 	}
 	isAnywhere := labelspec.DataAnywhere(c.Spec.Labels)
 	for _, target := range object.AnonymousTargets(&c.Spec.TaskTemplate, a.declaredPaths(ctx, c.Spec, cmp.Or(c.Auth, c.Old.Auth))) {
-		outer, covers := release.Covered(former, mount.Mount{Type: mount.TypeVolume, Target: target})
+		outer, covers := object.Covered(former, mount.Mount{Type: mount.TypeVolume, Target: target})
 		data := homes.DataOf(c.State, c.Old, outer)
 		if !covers || data == "" || isAnywhere(data) || isAnywhere(target) {
 			continue
@@ -110,7 +109,7 @@ func (a *API) checkUnrecordedKept(ctx context.Context, c *pipeline.Change) error
 		}
 		for _, point := range running().Mounts {
 			if point.Type == mount.TypeVolume && point.RW && point.Destination == target && point.Name != m.Source {
-				return refuseUnlessAnywhere(c, target, "service %s has its data at %s in volume %s, and would start without it: %s", c.Spec.Name, target, point.Name, release.MountByName)
+				return refuseUnlessAnywhere(c, target, "service %s has its data at %s in volume %s, and would start without it: %s", c.Spec.Name, target, point.Name, object.MountByName)
 			}
 		}
 	}

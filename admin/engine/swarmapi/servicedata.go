@@ -12,7 +12,6 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/admin/engine/pipeline"
-	"skep/admin/release"
 	"skep/store/errkind"
 	"skep/store/homes"
 	"skep/store/labelspec"
@@ -60,13 +59,13 @@ func checkMountsKept(c *pipeline.Change) error {
 		}
 		remedy := "keep that mount"
 		if data == object.AnonymousName(c.Spec.Name, old.Target) {
-			remedy = release.MountByName
+			remedy = object.MountByName
 		}
 		return refuseUnlessAnywhere(c, data, "service %s has its data at %s in %s, and would start without it: %s", c.Spec.Name, old.Target, labelspec.DescribeData(data), remedy)
 	}
 	for _, m := range next {
 		target := path.Clean(m.Target)
-		if outer, covers := release.Covered(former, m); covers && neededData(outer) != "" && !isAnywhere(target) {
+		if outer, covers := object.Covered(former, m); covers && neededData(outer) != "" && !isAnywhere(target) {
 			return refuseUnlessAnywhere(c, target, "service %s has its data at %s in %s, and the new mount would hide what is at %s: mount it elsewhere",
 				c.Spec.Name, outer.Target, labelspec.DescribeData(neededData(outer)), target)
 		}
