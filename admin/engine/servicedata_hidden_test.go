@@ -226,3 +226,18 @@ func TestData_AVolumeThatAStackSharesCanBeAdopted(t *testing.T) {
 		w.do("POST /skep/volumes/old/adopt", api.AdoptRequest{Node: "node1"}, refusal)
 	}
 }
+
+func TestData_TheLabelForAMovedMountKeepsItsVolumeProtected(t *testing.T) {
+	w := newDataSwarm(t)
+	w.put(withMounts("db", 1, named("pg")), "")
+	w.settle("pg", w.m.nodeID)
+	moved := func(replicas uint64, labels ...string) swarm.ServiceSpec {
+		spec := withServiceLabels(withMounts("db", replicas, named("pg")), labels...)
+		spec.TaskTemplate.ContainerSpec.Mounts[0].Target = "/rows"
+		return spec
+	}
+	label := labelspec.Anywhere + "=/data0"
+	w.put(moved(1), label)
+	w.put(moved(1, label), "")
+	w.put(moved(2, label), labelspec.Shared+"=pg")
+}

@@ -99,7 +99,7 @@ func (a *API) checkUnrecordedKept(ctx context.Context, c *pipeline.Change) error
 	if c.Old == nil || !object.HasOneTask(&c.Old.Spec) && c.Old.Spec.Mode.Global == nil {
 		return nil
 	}
-	former, running := volumes.AllMounts(c.State, c.Spec.Name, &c.Old.Spec.TaskTemplate), a.inspectOnce(ctx, c.State, c.Old)
+	former, running := volumes.AllMounts(c.State, c.Spec.Name, &c.Old.Spec.TaskTemplate), a.inspectOnce(ctx, c.State, c.Old, LookupTimeout)
 	for _, m := range object.MountsOf(&c.Spec.TaskTemplate) {
 		target := path.Clean(m.Target)
 		hadSource := slices.ContainsFunc(former, func(old mount.Mount) bool { return path.Clean(old.Target) == target && !object.IsAnonymous(old) })

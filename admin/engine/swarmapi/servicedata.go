@@ -61,7 +61,11 @@ func checkMountsKept(c *pipeline.Change) error {
 		if data == object.AnonymousName(c.Spec.Name, old.Target) {
 			remedy = object.MountByName
 		}
-		return refuseUnlessAnywhere(c, data, "service %s has its data at %s in %s, and would start without it: %s", c.Spec.Name, old.Target, labelspec.DescribeData(data), remedy)
+		listed := data
+		if staysMounted := slices.ContainsFunc(next, func(m mount.Mount) bool { return m.Source == old.Source }); staysMounted {
+			listed = path.Clean(old.Target) // to list the data itself would end its protection at the new path
+		}
+		return refuseUnlessAnywhere(c, listed, "service %s has its data at %s in %s, and would start without it: %s", c.Spec.Name, old.Target, labelspec.DescribeData(data), remedy)
 	}
 	for _, m := range next {
 		target := path.Clean(m.Target)

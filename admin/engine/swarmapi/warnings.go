@@ -34,7 +34,7 @@ func (a *API) warningsStep() pipeline.Step {
 // together, so its steps leave that out.
 func (a *API) changeWarnings(ctx context.Context, c *pipeline.Change) warning.List {
 	s, old, spec, byRelease := c.State, c.Old, *c.Spec, c.Is(pipeline.Plan)
-	running := a.inspectOnce(ctx, s, old)
+	running := a.inspectOnce(ctx, s, old, inspectTimeout)
 	var ofChange warning.List
 	ofSpec := append(a.SpecWarnings(spec), orderWarnings(s, pipeline.Drafted(old, spec))...)
 	if byRelease {
@@ -48,7 +48,7 @@ func (a *API) changeWarnings(ctx context.Context, c *pipeline.Change) warning.Li
 		return slices.Concat(ofChange, ofSpec)
 	}
 	ofChange = slices.Concat(ofChange, dormantWarnings(old, spec), scheduleWarnings(old, spec), passwordWarnings(old, spec),
-		anonymousWarnings(s, old, spec, running), keptFilesWarnings(s, old, spec))
+		anonymousWarnings(s, old, spec, running), keptFilesWarnings(s, old, spec, running))
 	if !byRelease { // a release runs only the jobs that are due, in their order, and waits for the outcome
 		ofChange = slices.Concat(ofChange, rerunWarnings(old, spec), migrationWarnings(s, old, spec), healthWarnings(s, old, spec, running))
 	}

@@ -36,9 +36,9 @@ func endsTasks(s *store.Snapshot, old *object.Service, spec swarm.ServiceSpec) b
 type inspection func() container.InspectResponse
 
 // inspectOnce returns an inspection that asks a node at its first call only.
-func (a *API) inspectOnce(ctx context.Context, s *store.Snapshot, svc *object.Service) inspection {
+func (a *API) inspectOnce(ctx context.Context, s *store.Snapshot, svc *object.Service, timeout time.Duration) inspection {
 	return sync.OnceValue(func() (c container.InspectResponse) {
-		ctx, cancel := context.WithTimeout(ctx, inspectTimeout)
+		ctx, cancel := context.WithTimeout(ctx, timeout)
 		defer cancel()
 		for t := range s.Tasks.By(store.ByService, svc.ID) {
 			serves := t.Status.State == swarm.TaskStateRunning && !t.IsPreDeploy()
@@ -98,15 +98,29 @@ func anonymousWarnings(s *store.Snapshot, old *object.Service, spec swarm.Servic
 
 // keptFilesWarnings names the anonymous volumes that may hide a new image's files. That is right for a database, but some
 // images have their code there. Only the node can tell whether a task has changed the files.
-func keptFilesWarnings(s *store.Snapshot, old *object.Service, spec swarm.ServiceSpec) (warnings warning.List) {
-	if ContainerOf(old.Spec).Image == ContainerOf(spec).Image || !object.HasOneTask(&spec) {
+func keptFilesWarnings(s *store.Snapshot, old *object.Service, spec swarm.ServiceSpec, running inspection) (warnings warning.List) {
+	if ContainerOf(old.Spec).Image == ContainerOf(spec).Image {
 		return nil
 	}
-	for _, m := range volumes.AnonymousMounts(s, spec.Name, &spec.TaskTemplate) {
-		if volumes.MayHaveData(volumes.Named(s, m.Source)) && !labelspec.DataAnywhere(spec.Labels)(m.Target) {
-			warnings = append(warnings, warning.Once(warning.AnonymousVolumeHides, spec.Name+" "+m.Target,
-				"service %s keeps its files at %s, in volume %s, if a task has changed any of them: to always get those of the new image instead, give it the label %s",
-				spec.Name, m.Target, m.Source, labelspec.AddAnywhere(spec.Labels, m.Target)))
+	warn := func(volume, target string) {
+		if !labelspec.DataAnywhere(spec.Labels)(target) {
+			warnings = append(warnings, warning.Once(warning.AnonymousVolumeHides, spec.Name+" "+target,
+				"service %s keeps its files at %s, in volume %s, if a task has changed any of them: if they are no data, and it should always get those of the new image, give it the label %s",
+				spec.Name, target, volume, labelspec.AddAnywhere(spec.Labels, target)))
+		}
+	}
+	switch {
+	case object.HasOneTask(&spec):
+		for _, m := range volumes.AnonymousMounts(s, spec.Name, &spec.TaskTemplate) {
+			if volumes.MayHaveData(volumes.Named(s, m.Source)) {
+				warn(m.Source, m.Target)
+			}
+		}
+	case spec.Mode.Global != nil: // its nodes have named the volumes
+		for _, point := range running().Mounts {
+			if object.IsAnonymousName(point.Name) {
+				warn(point.Name, point.Destination)
+			}
 		}
 	}
 	return warnings
