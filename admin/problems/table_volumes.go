@@ -132,6 +132,11 @@ var volumeGroups = []group{
 			Meaning:  "For ten minutes, the volume's data has been [on one disk only](swarm-volumes.md#data-without-a-second-place).",
 		},
 		{
+			Kind: LocalDataUnprotected, Severity: Warning, Subject: OfService,
+			Sentence: "service {} writes to %s, which Skep neither copies nor backs up, so that data is lost if the disk of %s fails",
+			Meaning:  "A bind mount, or a local volume that cannot be adopted, is [on one disk only](swarm-volumes.md#data-without-a-second-place). This is always a note.",
+		},
+		{
 			Kind: VolumeFreezesLong, Severity: Warning, Subject: OfVolume,
 			Sentence: "copies and backups of volume {} freeze its tasks for a long time, and will fail if a freeze reaches %s: %s",
 			Meaning:  "The volume's tasks are [frozen](backups.md#freeze-or-dump) while it is copied or backed up. The last two freezes each took over a third of the time that `max_pause` allows.",

@@ -3,7 +3,6 @@ package volumecheck
 import (
 	"cmp"
 	"fmt"
-	"path"
 	"slices"
 	"strings"
 	"time"
@@ -137,20 +136,20 @@ func backupHint(s *store.Snapshot, volume string) string {
 	return "skep volume defaults -o backup=SECRET  # the secret describes a backup target"
 }
 
-// unprotectedLocal finds the local volumes of services with one task. Skep neither copies them nor backs them up.
+// unprotectedLocal finds the local volumes and directories of services with one task, including global ones that run on a
+// single node. Skep neither copies them nor backs them up.
 func unprotectedLocal(s *store.Snapshot) (all []problems.Problem) {
 	for svc := range s.Services.All() {
-		if !object.HasOneTask(&svc.Spec) || !homes.MountsData(&svc.Spec.TaskTemplate) {
+		if !homes.MountsData(&svc.Spec.TaskTemplate) {
+			continue
+		}
+		isPinnedGlobal := svc.Spec.Mode.Global != nil && s.Nodes.Len() > 1 && len(homes.Running(s, svc)) == 1
+		if !object.HasOneTask(&svc.Spec) && !isPinnedGlobal {
 			continue
 		}
 		for t := range s.Tasks.By(store.ByService, svc.ID) {
-			if object.Ended(t.DesiredState) || !homes.Ran(t) {
-				continue
-			}
-			node := volumes.NodeName(s, t.NodeID)
-			for _, name := range adoptable(s, svc, t) {
-				all = append(all, problems.New(problems.VolumeUnprotected, name, node).
-					WithHint(fmt.Sprintf("skep volume adopt %s --node %s  # makes this local volume a swarm volume, which can have both", api.ShellWord(name), api.ShellWord(node))))
+			if !object.Ended(t.DesiredState) && homes.Ran(t) {
+				all = append(all, localNotes(s, svc, t)...)
 			}
 		}
 	}
@@ -158,14 +157,22 @@ func unprotectedLocal(s *store.Snapshot) (all []problems.Problem) {
 	return slices.CompactFunc(all, func(a, b problems.Problem) bool { return a.What == b.What })
 }
 
-// adoptable returns the names of the plain local volumes that tie a task to its node.
-func adoptable(s *store.Snapshot, svc *object.Service, t *object.Task) (names []string) {
-	data := homes.LocalData(s, svc)
-	for _, m := range object.MountsOf(&svc.Spec.TaskTemplate) {
-		hasOwnStorage := m.VolumeOptions != nil && m.VolumeOptions.DriverConfig != nil && len(m.VolumeOptions.DriverConfig.Options) > 0
-		if slices.Contains(data, m.Source) && !path.IsAbs(m.Source) && !hasOwnStorage {
-			names = append(names, homes.Name(s, homes.Trace{Task: t, Volume: m.Source}))
+// localNotes returns a note for each volume or directory in which a task keeps data on its node.
+func localNotes(s *store.Snapshot, svc *object.Service, t *object.Task) (notes []problems.Problem) {
+	node := volumes.NodeName(s, t.NodeID)
+	for _, data := range homes.WrittenOnNode(&svc.Spec) {
+		name := homes.Name(s, homes.Trace{Task: t, Volume: data})
+		if volumes.Named(s, name) != nil || labelspec.DataAnywhere(svc.Spec.Labels)(data) {
+			continue
 		}
+		if homes.CanAdopt(&svc.Spec, data) {
+			notes = append(notes, problems.New(problems.VolumeUnprotected, name, node).
+				WithHint(fmt.Sprintf("skep volume adopt %s --node %s  # makes this local volume a swarm volume, which can have both", api.ShellWord(name), api.ShellWord(node))))
+			continue
+		}
+		notes = append(notes, problems.New(problems.LocalDataUnprotected, svc.Spec.Name, labelspec.DescribeData(name), node).WithPart(name+" on "+node).
+			WithDetails("back it up yourself, or stop the service, copy the files into a swarm volume with 'skep volume cp', and mount that in a service with one replica").
+			WithHint("skep service inspect --pretty "+svc.Spec.Name+"  # shows its mounts"))
 	}
-	return names
+	return notes
 }

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/admin/problems/problemstest"
@@ -66,6 +67,41 @@ func TestUnprotected_IsAProblemOrANote(t *testing.T) {
 		}
 		for _, p := range Notes(s.Snapshot(), now) {
 			got += "note: " + p.Hint
+		}
+		if !strings.HasPrefix(got, c.want) || c.want == "" && got != "" {
+			t.Errorf("%s: got %q, want %q", name, got, c.want)
+		}
+	}
+}
+
+func TestNotes_NameLocalDataThatCannotBeAdopted(t *testing.T) {
+	directory, volume := mount.Mount{Type: mount.TypeBind, Source: "/srv/pg"}, mount.Mount{Type: mount.TypeVolume, Source: "pg"}
+	single, global := swarm.ServiceMode{Replicated: &swarm.ReplicatedService{}}, swarm.ServiceMode{Global: &swarm.GlobalService{}}
+	for name, c := range map[string]struct {
+		mount mount.Mount
+		mode  swarm.ServiceMode
+		nodes []string
+		want  string
+	}{
+		"a directory":         {mount: directory, mode: single, nodes: []string{"n1"}, want: "service db writes to directory /srv/pg"},
+		"a volume":            {mount: volume, mode: single, nodes: []string{"n1"}, want: "volume pg has neither"},
+		"global on one node":  {mount: volume, mode: global, nodes: []string{"n1"}, want: "service db writes to volume pg"},
+		"global on each node": {mount: volume, mode: global, nodes: []string{"n1", "n2"}},
+	} {
+		spec := swarm.ServiceSpec{Mode: c.mode, TaskTemplate: swarm.TaskSpec{ContainerSpec: &swarm.ContainerSpec{Mounts: []mount.Mount{c.mount}}}}
+		spec.Name = "db"
+		s := storetest.New(t).Write(t, func(tx *store.Tx) {
+			tx.Create(readyNode("n1"))
+			tx.Create(readyNode("n2"))
+			svc := store.CreateService(tx, spec, nil)
+			for _, node := range c.nodes {
+				running := swarm.TaskStatus{State: swarm.TaskStateRunning}
+				tx.Create(&object.Task{ID: node, ServiceID: svc.ID, NodeID: node, DesiredState: swarm.TaskStateRunning, Status: running})
+			}
+		})
+		var got string
+		for _, p := range Notes(s, problemstest.Now()) {
+			got += p.What
 		}
 		if !strings.HasPrefix(got, c.want) || c.want == "" && got != "" {
 			t.Errorf("%s: got %q, want %q", name, got, c.want)
