@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"io"
 	"net/http"
+	"strings"
 	"path"
 
 	"github.com/containerd/errdefs"
@@ -19,6 +20,7 @@ import (
 	"skep/exec/dockerpath"
 	"skep/exec/filetree"
 	"skep/store/errkind"
+	"skep/store/homes"
 	"skep/store/labelspec"
 	"skep/store/volumes"
 )
@@ -117,7 +119,10 @@ func (a *FolderAPI) onHome(h httpapi.Handler) httpapi.Handler {
 		}
 		from := httpapi.Param(r, "from") // the folder on the node from which take fills the volume
 		fills := httpapi.Flag(r, "fill") || from != ""
+		isCopy := strings.HasSuffix(r.URL.Path, api.VolumeFilesPath) && !fills
 		switch v := volumes.Named(s, name); {
+		case v == nil && isCopy && len(homes.Elsewhere(s, a.State.Swarm.Info(r.Context()).NodeID, []string{name})) > 0:
+			return errkind.Errorf(errdefs.ErrConflict, "the data of volume %s is on another node: name the node of the service's task with --node, or this one for its own volume of that name", name)
 		case v == nil:
 			// It is no swarm volume, so the request means a local volume of this node.
 		case v.Home == "":
