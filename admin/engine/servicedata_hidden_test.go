@@ -10,6 +10,7 @@ import (
 
 	"skep/admin/api"
 	"skep/admin/engine"
+	"skep/store"
 	"skep/store/homes"
 	"skep/store/labelspec"
 	"skep/store/object"
@@ -78,6 +79,11 @@ func TestData_ARenamedServiceDoesNotLeaveItsAnonymousVolume(t *testing.T) {
 	w.put(keeps, "")
 	w.wantUses("s_pg", volume)
 	w.put(inStack("s_third", "db"), "")
+	pg := w.stored("s_pg")
+	w.m.store.Write(t, func(tx *store.Tx) {
+		tx.Create(&object.Task{ID: "t", ServiceID: pg.ID, SpecVersion: pg.SpecVersion, Slot: 1, NodeID: w.m.nodeID, RunningSince: 1})
+	})
+	w.put(inStack("s_db", "db"), "would run the same program as s_pg") // the old name would get that volume too
 }
 
 func TestData_ANewMountHidesNoData(t *testing.T) {
@@ -240,4 +246,15 @@ func TestData_TheLabelForAMovedMountKeepsItsVolumeProtected(t *testing.T) {
 	w.put(moved(1), label)
 	w.put(moved(1, label), "")
 	w.put(moved(2, label), labelspec.Shared+"=pg")
+}
+
+func TestData_ADataStoreGetsNoReplicasOnTheVolumeOfItsStack(t *testing.T) {
+	for port, refusal := range map[string]string{"5432/tcp": labelspec.Shared + "=s_pg", "8080/tcp": ""} {
+		w := newVolumeSwarm(t, func(c *engine.Config) {
+			c.ExposedPorts = func(context.Context, string, *registry.AuthConfig) ([]string, error) { return []string{port}, nil }
+		})
+		w.loseWorker()
+		w.put(withImage(withServiceLabels(withMounts("s_backup", 1, named("s_pg")), api.StackLabel+"=s"), "other"), "")
+		w.put(withServiceLabels(withMounts("s_db", 2, named("s_pg")), api.StackLabel+"=s"), refusal)
+	}
 }

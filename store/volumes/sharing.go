@@ -136,6 +136,16 @@ func SecondWriter(s *store.Snapshot, old, next *object.Service) string {
 	return ""
 }
 
+// WrittenByReplicas returns a swarm volume to which all slots of svc write, although no user has said that any task may, or "".
+func WrittenByReplicas(s *store.Snapshot, svc *object.Service) string {
+	for _, use := range UsesIn(s, svc, 1) {
+		if hasOneWriterInSlot(svc, use) && !BySlot(use.Mount) && optionsIn(use.Mount)["shared"] == "" {
+			return use.Name
+		}
+	}
+	return ""
+}
+
 // WrittenByBoth returns a swarm volume to which two services write, although no user has said that any task may, or "".
 func WrittenByBoth(s *store.Snapshot, a, b *object.Service) string {
 	for _, use := range UsesIn(s, a, 1) {

@@ -28,7 +28,7 @@ func (a *API) dataStep() pipeline.Step {
 		}
 		return cmp.Or(
 			checkMountsKept(c), a.checkAnonymousLeft(ctx, c), a.checkDeclaredBelow(ctx, c), a.checkUnrecordedKept(ctx, c),
-			checkDataReachable(c), a.checkGlobalStays(ctx, c), checkWriterAdded(c), a.checkTwins(ctx, c), checkCommonNode(c),
+			checkDataReachable(c), a.checkGlobalStays(ctx, c), checkWriterAdded(c), a.checkTwins(ctx, c), a.checkNewReplicas(ctx, c), checkCommonNode(c),
 		)
 	}}
 }

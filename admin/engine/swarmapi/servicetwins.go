@@ -11,6 +11,7 @@ import (
 
 	"github.com/containerd/errdefs"
 	"github.com/distribution/reference"
+	"github.com/moby/moby/api/types/registry"
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/admin/engine/pipeline"
@@ -90,13 +91,32 @@ func (a *API) runsSameProgram(ctx context.Context, svc *object.Service, theirs *
 	if slices.Equal(own.Args, theirs.Args) {
 		return true
 	}
+	return a.isDataStore(ctx, own.Image, svc.Auth)
+}
+
+// isDataStore reports whether an image is known to be that of a data store.
+func (a *API) isDataStore(ctx context.Context, image string, auth *registry.AuthConfig) bool {
 	if a.ExposedPorts == nil {
 		return false
 	}
 	ctx, cancel := context.WithTimeout(ctx, LookupTimeout)
 	defer cancel()
-	ports, _ := a.ExposedPorts(ctx, own.Image, svc.Auth) // an outage of its registry must refuse no change
+	ports, _ := a.ExposedPorts(ctx, image, auth) // an outage of its registry must refuse no change
 	return datastore.Is(ports)
+}
+
+// checkNewReplicas refuses a new data store whose replicas would all write to a swarm volume. The volume allows several
+// writers if other services of its stack mount it, and after 'stack rm' nothing shows that the data store had one task.
+func (a *API) checkNewReplicas(ctx context.Context, c *pipeline.Change) error {
+	if c.Old != nil || !c.Is(pipeline.Request) || c.Spec.Mode.Replicated == nil || object.HasOneTask(c.Spec) {
+		return nil
+	}
+	svc := pipeline.Drafted(nil, *c.Spec)
+	if name := volumes.WrittenByReplicas(c.State, svc); name != "" && a.isDataStore(ctx, ContainerOf(*c.Spec).Image, c.Auth) {
+		return errkind.Errorf(errdefs.ErrFailedPrecondition, "all replicas of service %s would write to volume %s, and most databases are corrupted by a second writer: keep one replica, or %s",
+			c.Spec.Name, name, volumes.AllowWriters(c.State, svc, name))
+	}
+	return nil
 }
 
 func repositoryOf(image string) string {
