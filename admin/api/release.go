@@ -2,6 +2,7 @@ package api
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -81,9 +82,9 @@ type FolderComparison struct {
 	filetree.Question
 }
 
-// RefuseIncomplete returns the error of a deploy with --atomic for which something would be withheld.
+// RefuseIncomplete returns the error of a deploy for which something would be withheld.
 func RefuseIncomplete(withheld, remedies []string) error {
-	return fmt.Errorf("--atomic deploys everything or nothing, and %s", strings.Join(append([]string{strings.Join(withheld, "\n")}, remedies...), "\n"))
+	return fmt.Errorf("a deploy is all or nothing, and %s", strings.Join(slices.Concat(withheld, remedies), "\n"))
 }
 
 // RollbackRequest is the body of POST /skep/stacks/{name}/rollback.

@@ -2,10 +2,13 @@ package object
 
 import (
 	"cmp"
+	"strings"
 	"time"
 
 	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/api/types/swarm"
+
+	"skep/store/labelspec"
 )
 
 // Defaults of a service's spec. They are Docker's.
@@ -24,12 +27,28 @@ func WithDefaults(s swarm.ServiceSpec) swarm.ServiceSpec {
 	s = Copy(s)
 	fillTask(&s.TaskTemplate)
 	if !IsJob(s.Mode) { // a job with these would be refused when a client sends it back
+		action := FailureAction(&s)
 		s.UpdateConfig = fillUpdate(s.UpdateConfig)
+		s.UpdateConfig.FailureAction = action
 		s.RollbackConfig = fillUpdate(s.RollbackConfig)
 	}
 	s.EndpointSpec = fillEndpoint(s.EndpointSpec)
 	FillMode(&s.Mode)
 	return s
+}
+
+// FailureAction returns what happens when an update to a spec fails. Docker's default is to pause, which would leave a
+// site's visitors with the failed tasks. A service with an HTTP route is therefore rolled back.
+func FailureAction(s *swarm.ServiceSpec) swarm.FailureAction {
+	if s.UpdateConfig != nil && s.UpdateConfig.FailureAction != "" {
+		return s.UpdateConfig.FailureAction
+	}
+	for label := range s.Labels {
+		if strings.HasPrefix(label, labelspec.HTTPPrefix) {
+			return swarm.UpdateFailureActionRollback
+		}
+	}
+	return swarm.UpdateFailureActionPause
 }
 
 // FillMode adds the defaults of a service's mode.

@@ -89,7 +89,7 @@ func finish(svc *object.Service) Step {
 
 // fail takes the service's failure action.
 func fail(svc *object.Service, why string, now time.Time) Step {
-	switch action := cmp.Or(svc.Spec.UpdateConfig, &swarm.UpdateConfig{}).FailureAction; {
+	switch action := object.FailureAction(&svc.Spec); {
 	case action == swarm.UpdateFailureActionContinue:
 		return finish(svc)
 	case action == swarm.UpdateFailureActionRollback && svc.PreviousSpec != nil && !previousIsHeld(svc):

@@ -35,7 +35,7 @@ func applications() map[string][]string {
 		"stack deploy": {
 			"skep stack deploy shop",
 			"skep stack deploy --detach=false shop",
-			"skep stack deploy --atomic --env-file prod.env --profile workers shop",
+			"skep stack deploy --env-file prod.env --profile workers shop",
 		},
 		"stack diff":     {"skep stack diff shop", "skep stack diff --prune shop"},
 		"stack config":   {"skep stack config shop > plain.yml"},

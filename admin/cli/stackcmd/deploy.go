@@ -33,7 +33,10 @@ func extendDeploy(cmd *cobra.Command, docker command.Cli) {
 	d := &deployer{docker: docker, dockerRun: cmd.RunE, built: map[string]string{}, warned: map[string]bool{}}
 	d.addFlags(cmd)
 	cmd.Flags().BoolVar(&d.build, "build", false, "Build the images of services that have a build section (default true for a Compose project, false for a plain stack file)")
-	cmd.Flags().BoolVar(&d.atomic, "atomic", false, "Deploy everything or nothing, and roll the stack back if the release fails; waits for the result unless --detach is given")
+	cmd.Flags().BoolVar(&d.atomic, "atomic", true, "Deploy everything or nothing, and roll the stack back if the release fails")
+	detach := cmd.Flags().Lookup("detach") // Docker's command defines it, and detaches by default
+	_ = detach.Value.Set("false")
+	detach.DefValue, detach.Usage = "false", "Exit without waiting for the result; the swarm still rolls a failed release back"
 	addStopJobs(cmd, &d.stopJobs)
 	cmd.RunE = d.run
 }
@@ -170,7 +173,7 @@ func (d *deployer) deploy(cmd *cobra.Command, o compose.Options, p *prepared) er
 	}
 	f := &follower{
 		docker: d.docker, stack: p.Name, warn: d.warn, quiet: isSet(cmd, "quiet"),
-		detach:   isSet(cmd, "detach") && (!d.atomic || cmd.Flags().Changed("detach")),
+		detach:   isSet(cmd, "detach"),
 		untilAll: req.AtOnce,
 		fills:    p.folders.Awaited(),
 		atomic:   d.atomic,

@@ -78,7 +78,7 @@ func (f *follower) follow(ctx context.Context, reply api.ReleaseReply) error {
 	case err != nil:
 		return err
 	case r.Outcome == object.Deploying:
-		fmt.Fprintf(f.docker.Err(), "Release %d is deploying in the background%s. Check it with 'skep stack history %s', or deploy with --detach=false to wait for it.\n", r.Number, withheldClause(r), f.stack)
+		fmt.Fprintf(f.docker.Err(), "Release %d is deploying in the background%s. Check it with 'skep stack history %s'.\n", r.Number, withheldClause(r), f.stack)
 		return nil
 	case f.detach && f.isSent && r.Outcome != object.Succeeded: // the exit code must not depend on how soon the outcome is known
 		f.warn(fmt.Sprintf("release %d has not succeeded: %s", r.Number, r.Error))
@@ -209,7 +209,7 @@ func (f *follower) next(ctx context.Context, version uint64) (api.History, error
 	}
 }
 
-// followRollback waits for the rollback that the swarm starts when a release with --atomic fails. It always returns
+// followRollback waits for the rollback that the swarm starts when a release fails. It always returns
 // an error, which describes the failure and the outcome of the rollback.
 func (f *follower) followRollback(ctx context.Context, failed api.Release, failure error) error {
 	for version := uint64(0); ; {

@@ -183,16 +183,24 @@ func (a *API) run(ctx context.Context, s store.Proposer, r *object.Release) erro
 func (a *API) undo(ctx context.Context, s store.Proposer, r *object.Release) error {
 	// There is no user to ask, so we specify the target explicitly. That skips the check that rejects a doubtful one.
 	target := release.Previous(s.Snapshot().History(r.Stack), release.State{})
-	// If the release has switched a volume, --atomic has asked to undo that too.
-	request := api.RollbackRequest{From: r.Number, To: numberOf(target), SwitchVolumes: true}
+	if target == nil { // its user may only have to run a migration
+		return keepFailed(ctx, s, r, "It stays in place, because no earlier release has worked")
+	}
+	// All or nothing: if the release has switched a volume, that is undone too.
+	request := api.RollbackRequest{From: r.Number, To: target.Number, SwitchVolumes: true}
 	_, err := a.rollBack(asAuthor(ctx, r, false), r.Stack, request)
 	isTemporary := ctx.Err() != nil || errdefs.IsUnavailable(err)
 	if err == nil || isTemporary {
 		return err
 	}
+	return keepFailed(ctx, s, r, "It is not rolled back: "+err.Error())
+}
+
+// keepFailed gives up the rollback of a failed release, and adds the reason to its error.
+func keepFailed(ctx context.Context, s store.Proposer, r *object.Release, why string) error {
 	return updateRelease(ctx, s, r, func(stored *object.Release) {
 		stored.Atomic = false
-		stored.Error += "\nIt is not rolled back: " + err.Error()
+		stored.Error += "\n" + why
 	})
 }
 

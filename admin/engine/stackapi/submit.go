@@ -90,7 +90,7 @@ func (a *API) planDeploy(ctx context.Context, stack string, req api.ReleaseReque
 	return reply, err
 }
 
-// checkComplete rejects an atomic deploy (--atomic: all or nothing) if some of its changes are "withheld", which means
+// checkComplete rejects an atomic (all or nothing) deploy if some of its changes are "withheld", which means
 // that they cannot be deployed. The client reports such changes of files, the plan those of images whose tags do not
 // resolve, and unapplied those that conflict with a task's changes in a volume.
 func checkComplete(req api.ReleaseRequest, plan stackplan.CheckedPlan, unapplied unappliedChanges) error {
@@ -188,7 +188,7 @@ func (a *API) deployFile(ctx context.Context, stack string, req api.StackRequest
 	file := api.StackFile{Compose: req.Compose, Variables: req.Variables}
 	request := api.ReleaseRequest{
 		Services: wanted.Services, File: file, Logins: req.Logins, Prune: req.Prune, Decided: wanted.Decided,
-		KeepImages: wanted.KeepImages, PullImages: wanted.PullImages,
+		KeepImages: wanted.KeepImages, PullImages: wanted.PullImages, Atomic: true,
 	}
 	request.Inactive = wanted.Inactive
 	request.Networks, request.Secrets, request.Configs = wanted.Networks, wanted.Secrets, wanted.Configs

@@ -41,7 +41,7 @@ func failed(s *store.Snapshot, r *object.Release) problems.Problem {
 		WithDetails(details[:min(len(details), problems.MaxReasons)]...).WithHint(hint)
 }
 
-// incomplete reports what a release lacks. A deploy without --atomic says that, and still exits with 0.
+// incomplete reports what a release lacks. A deploy with --atomic=false says that, and still exits with 0.
 func incomplete(r *object.Release) problems.Problem {
 	return problems.New(problems.ReleaseIncomplete, r.Stack, r.Number).WithSince(r.Ended).
 		WithDetails(r.Withheld[:min(len(r.Withheld), problems.MaxReasons)]...).

@@ -6,6 +6,8 @@ import (
 
 	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/api/types/swarm"
+
+	"skep/store/object"
 )
 
 // ShownSpec returns a spec as Docker's API would return it. Docker stores enumerations as numbers, so a field that
@@ -16,7 +18,8 @@ func ShownSpec(spec swarm.ServiceSpec) swarm.ServiceSpec {
 	if spec.Labels == nil {
 		spec.Labels = map[string]string{}
 	}
-	spec.UpdateConfig, spec.RollbackConfig = shownUpdate(spec.UpdateConfig), shownUpdate(spec.RollbackConfig)
+	spec.UpdateConfig = shownUpdate(spec.UpdateConfig, object.FailureAction(&spec)) // clients send back what they are shown
+	spec.RollbackConfig = shownUpdate(spec.RollbackConfig, swarm.UpdateFailureActionPause)
 	if r := spec.TaskTemplate.RestartPolicy; r != nil {
 		r = new(*r)
 		r.Condition = cmp.Or(r.Condition, swarm.RestartPolicyConditionAny)
@@ -35,11 +38,11 @@ func ShownSpec(spec swarm.ServiceSpec) swarm.ServiceSpec {
 	return spec
 }
 
-func shownUpdate(u *swarm.UpdateConfig) *swarm.UpdateConfig {
+func shownUpdate(u *swarm.UpdateConfig, defaultAction swarm.FailureAction) *swarm.UpdateConfig {
 	if u != nil {
 		u = new(*u)
 		u.Order = cmp.Or(u.Order, swarm.UpdateOrderStopFirst)
-		u.FailureAction = cmp.Or(u.FailureAction, swarm.UpdateFailureActionPause)
+		u.FailureAction = cmp.Or(u.FailureAction, defaultAction)
 	}
 	return u
 }

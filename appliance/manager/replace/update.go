@@ -79,9 +79,9 @@ type Decision struct {
 // UpdateConfig returns the update configuration that applies now, or that of the rollback, with
 // defaults filled in.
 func UpdateConfig(svc *object.Service) swarm.UpdateConfig {
-	c := svc.Spec.UpdateConfig
+	c, defaultAction := svc.Spec.UpdateConfig, object.FailureAction(&svc.Spec)
 	if rollingBack(svc.UpdateStatus) {
-		c = svc.Spec.RollbackConfig
+		c, defaultAction = svc.Spec.RollbackConfig, swarm.UpdateFailureActionPause
 	}
 	if c == nil {
 		c = &swarm.UpdateConfig{Parallelism: 1}
@@ -96,9 +96,7 @@ func UpdateConfig(svc *object.Service) swarm.UpdateConfig {
 	if out.Order == "" {
 		out.Order = swarm.UpdateOrderStopFirst
 	}
-	if out.FailureAction == "" {
-		out.FailureAction = swarm.UpdateFailureActionPause
-	}
+	out.FailureAction = cmp.Or(out.FailureAction, defaultAction)
 	return out
 }
 
