@@ -98,7 +98,9 @@ func (sg *signaller) thaw(c *instance) error {
 	if err == nil {
 		err = ctr.Resume()
 	}
-	if err != nil && !errors.Is(err, libcontainer.ErrNotPaused) {
+	// The signal may have ended the container already, and its runtime's state is then being removed.
+	isStuck := err != nil && !errors.Is(err, libcontainer.ErrNotPaused) && !sg.hasEnded(c, err)
+	if isStuck {
 		return fmt.Errorf("unpause container %s: %w", c.id, err)
 	}
 	c.update(func(s *record.Status) { s.Paused = false })
@@ -107,8 +109,13 @@ func (sg *signaller) thaw(c *instance) error {
 
 // unlessEnded returns err, or a conflict if the container's process has just ended.
 func (sg *signaller) unlessEnded(c *instance, err error) error {
-	if errors.Is(err, libcontainer.ErrNotRunning) || errors.Is(sg.procs.Signal(c.id, c.Status().Pid, 0), os.ErrProcessDone) {
+	if sg.hasEnded(c, err) {
 		return errkind.Errorf(errdefs.ErrConflict, "container %s is not running", c.id)
 	}
 	return err
+}
+
+// hasEnded reports whether the container's process is gone, after an operation on it has failed with err.
+func (sg *signaller) hasEnded(c *instance, err error) bool {
+	return errors.Is(err, libcontainer.ErrNotRunning) || errors.Is(sg.procs.Signal(c.id, c.Status().Pid, 0), os.ErrProcessDone)
 }
