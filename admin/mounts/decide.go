@@ -37,6 +37,7 @@ type Plan struct {
 	// Named are the file's named volumes, and HostPaths its mounts of the nodes' own paths.
 	Named     []*Named
 	HostPaths []*HostPath
+	OneNode   OneNode
 }
 
 // Decide decides what each mount becomes. It changes nothing: [Rewrite] puts the plan into the project.
@@ -68,7 +69,10 @@ func Decide(in Input) (p Plan, err error) {
 	if p.HostPaths, err = decideHostPaths(in, p.Paths); err != nil {
 		return p, err
 	}
-	p.Named, err = decideNamed(in, p)
+	if p.Named, err = decideNamed(in, p); err != nil {
+		return p, err
+	}
+	p.OneNode, err = decideOneNode(in, p)
 	return p, err
 }
 

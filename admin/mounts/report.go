@@ -46,6 +46,9 @@ func (p Plan) Lines(in Input) (all, news []string) {
 		}
 		add(fmt.Sprintf("%s: %s %s", strings.Join(users, ", "), v.Name, v.outcome()), v.isNews(s))
 	}
+	if o := p.OneNode; o.node != nil {
+		add(o.cause()+", so the project runs on "+o.node.Name, o.isNew)
+	}
 	return append(all, in.Project.Notes...), append(news, in.Project.News...)
 }
 

@@ -46,6 +46,7 @@ func Rewrite(in Input, p Plan) {
 			}
 		}
 	}
+	p.OneNode.rewrite(in)
 	if in.Swarm.Restricted && in.Project.Specification {
 		// The nodes cannot be asked for their paths, so these mounts keep what an admin's deploy made of them.
 		in.Project.Warnings = append(in.Project.Warnings, in.Project.KeepNodePaths(in.Swarm.Services)...)

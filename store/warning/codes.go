@@ -94,6 +94,7 @@ const (
 const (
 	MountSourceMissing  Code = "mount-source-missing"
 	FolderNotMounted    Code = "folder-not-mounted"
+	ContainersUnseen    Code = "containers-unseen"
 	PathsUnchecked      Code = "paths-unchecked"
 	VolumeOptionOff     Code = "volume-option-off"
 	FilesKept           Code = "files-kept"
