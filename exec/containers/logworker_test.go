@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/network"
 
 	"skep/exec/logline"
 )
@@ -84,5 +85,30 @@ func TestLog_LocalIsCompressed(t *testing.T) {
 	})
 	if read, _ := output(t, e, id, logline.Query{Stdout: true, Tail: -1}); read != followed || strings.Count(read, "\n") != 3000 {
 		t.Errorf("followed %d lines and read %d", strings.Count(followed, "\n"), strings.Count(read, "\n"))
+	}
+}
+
+func TestLog_WaitsForACollectorThatIsStarting(t *testing.T) {
+	e := newWorld(t).engine(t)
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	succeed(t, err, l.Close())
+	address := l.Addr().String()
+	_, port, _ := net.SplitHostPort(address)
+	app := request("out", "early")
+	app.HostConfig.LogConfig = container.LogConfig{Type: "syslog", Config: map[string]string{"syslog-address": "tcp://" + address}}
+	cannotRun(t, e, app, "connection refused")
+
+	collector := request("deaf")
+	collector.HostConfig.PortBindings = network.PortMap{network.MustParsePort("514"): {{HostPort: port}}}
+	start(t, e, create(t, e, collector))
+	start(t, e, create(t, e, app))
+	l, err = net.Listen("tcp", address)
+	succeed(t, err)
+	defer l.Close()
+	conn, err := l.Accept()
+	succeed(t, err)
+	defer conn.Close()
+	if line, err := bufio.NewReader(conn).ReadString('\n'); !strings.Contains(line, "early") {
+		t.Errorf("the collector got %q, %v", line, err)
 	}
 }

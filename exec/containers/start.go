@@ -88,7 +88,7 @@ func (e *Engine) start(ctx context.Context, c *instance) error {
 	var proc *shim.Process
 	log := e.newLogWorker(c)
 	if err == nil {
-		err = log.Connect(limited)
+		err = log.Connect(limited, e.isPublished)
 	}
 	if err == nil {
 		proc, err = e.launcher.launch(limited, c)

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"net/netip"
 	"os"
 	"syscall"
 	"time"
@@ -65,6 +66,16 @@ func dial(ctx context.Context, r *logconfig.Receiver) (net.Conn, error) {
 		return d.DialContext(ctx, "unixgram", r.Address)
 	}
 	return conn, err
+}
+
+// refuser returns the TCP address that has refused a connection, or the zero address for any other error.
+func refuser(err error) netip.AddrPort {
+	op, ok := errors.AsType[*net.OpError](err)
+	if !ok || !errors.Is(err, unix.ECONNREFUSED) {
+		return netip.AddrPort{}
+	}
+	address, _ := op.Addr.(*net.TCPAddr) // nil gives the zero address
+	return address.AddrPort()
 }
 
 // hungUp reports whether the receiver has closed the connection. The first write after that

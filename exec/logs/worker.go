@@ -3,6 +3,7 @@ package logs
 import (
 	"context"
 	"log/slog"
+	"net/netip"
 	"os"
 	"sync"
 	"time"
@@ -68,15 +69,18 @@ func (w *Worker) Problem() error {
 	return w.sender.Problem()
 }
 
-// Connect makes a wrong address an error of the start, as in Docker.
-func (w *Worker) Connect(ctx context.Context) error {
+// Connect makes a wrong address an error of the start, as in Docker. isPublished reports whether a container of this
+// node has published a TCP address. Docker accepts connections there before that container listens, so its refusal is
+// no error, and the lines wait in the log.
+func (w *Worker) Connect(ctx context.Context, isPublished func(netip.AddrPort) bool) error {
 	if w.sender == nil || w.cfg.Receiver.Async {
 		return nil
 	}
-	if err := w.sender.Connect(ctx); err != nil {
-		return errkind.Errorf(errdefs.ErrUnavailable, "failed to initialize logging driver: %s: %v", w.cfg.Driver, err)
+	err := w.sender.Connect(ctx)
+	if err == nil || isPublished(refuser(err)) {
+		return nil
 	}
-	return nil
+	return errkind.Errorf(errdefs.ErrUnavailable, "failed to initialize logging driver: %s: %v", w.cfg.Driver, err)
 }
 
 // Disconnect closes the connection to the receiver, if there is one.
