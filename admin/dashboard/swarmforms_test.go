@@ -37,7 +37,7 @@ func (s realSwarm) commandLine(b *browser) {
 	b.open("Stacks", "cli")
 	b.see("details", file)
 
-	run("open up", "Creating service shop_db", "deploy", "--detach=false", "--prune", "-c", "testdata/compose.yaml", "shop")
+	run("open up", "Creating service shop_db", "deploy", "--prune", "-c", "testdata/compose.yaml", "shop")
 	run("open up", "Nothing changes", "diff", "--prune", "-c", "testdata/compose.yaml", "shop")
 	b.open("Stacks", "shop")
 	b.see("details", string(must(os.ReadFile("testdata/compose.yaml"))))

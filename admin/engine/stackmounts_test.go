@@ -81,7 +81,7 @@ func TestRule7_AnAtomicReleaseLacksNothing(t *testing.T) {
 	}
 	req.Atomic = false
 	if reply := w.request("releases", req); len(reply.Withheld) != 1 {
-		t.Errorf("without --atomic it withholds %q", reply.Withheld)
+		t.Errorf("a deploy that is not atomic withholds %q", reply.Withheld)
 	}
 }
 

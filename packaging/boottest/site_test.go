@@ -200,7 +200,7 @@ func (r *siteReader) deploy() {
 	r.next("secret create offsite", "")
 	r.Take("volume defaults")
 	r.next("secret create db_password", "")
-	r.next("stack deploy", "")
+	r.once("", r.here.Replace(r.Take("stack deploy"))+" --detach=false") // the released command line does not wait by default
 	r.visit()
 	r.next("http ls", `shop_web:8080 +2 .* auto, valid until`)
 	r.next("curl", `visit \d`)

@@ -78,7 +78,7 @@ func NewSwarm(tb testing.TB, program []byte, projects []*Project) *Swarm {
 func (s *Swarm) Engine() *client.Client { return s.engine }
 
 func (s *Swarm) up(ctx context.Context, p *Project) *exec.Cmd {
-	args := []string{"stack", "deploy", "--detach=false", "--resolve-image=never"}
+	args := []string{"stack", "deploy", "--resolve-image=never"}
 	for _, option := range p.options {
 		if option == "-f" {
 			option = "-c"

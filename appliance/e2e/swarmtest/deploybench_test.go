@@ -88,7 +88,7 @@ func BenchmarkDeploy(b *testing.B) {
 		s.Nodes()[0].CLI(b, dockerCLI(b)).LoadBusybox()
 		return project{b: b, dir: b.TempDir(), cli: s.Nodes()[0].CLI(b, nodeBinary(b))}, s.Nodes()
 	}
-	wait := strings.Fields("stack deploy --detach=false --resolve-image never site")
+	wait := strings.Fields("stack deploy --resolve-image never site")
 	for _, replicas := range []int{1, 3} {
 		b.Run(fmt.Sprint("replicas=", replicas), func(b *testing.B) {
 			p, nodes := onSkep(b)
@@ -117,7 +117,7 @@ func BenchmarkDeploy(b *testing.B) {
 		var times []time.Duration
 		for range 6 {
 			began := time.Now()
-			p.run("stack", "deploy", "--detach=false", "site")
+			p.run("stack", "deploy", "site")
 			times = append(times, time.Since(began))
 		}
 		median(b, times[1:], "deploy") // the first has made the services

@@ -9,6 +9,7 @@ import (
 	"os/exec"
 	"path"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -41,7 +42,7 @@ func TestReleasedScripts(t *testing.T) {
 		for name, text := range released {
 			today, _ := os.ReadFile(filepath.Join("testdata", name)) // a script that was deleted covers nothing
 			isSlow := strings.Contains(slow, "Scripts/"+strings.TrimSuffix(path.Base(name), ".txtar")+"\n")
-			isLeftOut := strings.Contains(text, "\nreleased ") || !*allReleases && (isSlow || hasAllLines(string(today), text))
+			isLeftOut := strings.Contains(text, "\nreleased ") || !*allReleases && (isSlow || hasAllLines(withoutDefaults(string(today)), withoutDefaults(text)))
 			if path.Dir(name) != group || isLeftOut {
 				continue
 			}
@@ -82,6 +83,13 @@ func releasedScripts(t *testing.T) map[string]string {
 			scripts[strings.TrimPrefix(header.Name, "testdata/")] = string(text)
 		}
 	}
+}
+
+var defaultOfDeploy = regexp.MustCompile(`stack deploy (--atomic|--detach=false) `)
+
+// withoutDefaults removes the options of skep stack deploy that only name its defaults.
+func withoutDefaults(script string) string {
+	return defaultOfDeploy.ReplaceAllString(script, "stack deploy ")
 }
 
 // hasAllLines reports whether text has the lines of part in the same order, apart from comments.

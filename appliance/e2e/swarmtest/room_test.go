@@ -54,7 +54,7 @@ func TestRoom_OldReleasesGiveWayAndBuildsLeaveTheReserve(t *testing.T) {
 	for i := 1; i <= deploys; i++ {
 		// Every other release keeps its tag.
 		writeFiles(t, project, "bundle", noise(13<<20), "version", fmt.Sprint(i), "compose.yaml", fmt.Sprintf(compose, i/2))
-		skep.Run("stack", "deploy", "--build", "--detach=false", "-c", filepath.Join(project, "compose.yaml"), "app")
+		skep.Run("stack", "deploy", "--build", "-c", filepath.Join(project, "compose.yaml"), "app")
 	}
 	if out := skep.Run("stack", "history", "app"); !strings.Contains(out, "Cannot roll back to release 1, 2") {
 		t.Errorf("the history is:\n%s", out)

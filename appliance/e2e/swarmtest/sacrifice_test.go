@@ -53,7 +53,7 @@ func buildBesideDatabase(t *testing.T, score int) {
     oom_score_adj: %d
     deploy: {update_config: {monitor: 1ms}}
 `, baseImage, score))
-	deploy := []string{"stack", "deploy", "--build", "--detach=false", "-c", filepath.Join(project, "compose.yaml"), "app"}
+	deploy := []string{"stack", "deploy", "--build", "-c", filepath.Join(project, "compose.yaml"), "app"}
 	skep.Run(deploy...)
 	db := strings.TrimSpace(skep.Run("ps", "-q", "--filter", "name=app_db"))
 	eventually(t, "the database has its memory", func() bool { return strings.Contains(skep.Run("logs", db), "loaded") })

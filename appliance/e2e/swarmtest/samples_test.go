@@ -68,9 +68,9 @@ func upgradedSample() sample {
 			{run: "skep service update --detach --env-add EDITION=2 eager"},
 			{await: `skep exec solo sh -c 'echo $EDITION; cat /data/file'`, want: "2 alone"},
 			{await: `skep exec eager sh -c 'echo $EDITION; cat /data/file'`, want: "2 early"},
-			{run: "cd checkouts/depot; " + addEdition + "depot.yml; skep stack deploy --detach=false -c depot.yml depot"},
+			{run: "cd checkouts/depot; " + addEdition + "depot.yml; skep stack deploy -c depot.yml depot"},
 			{await: `skep exec depot_app sh -c 'echo $EDITION; cat /goods/file'`, want: "2 crate"},
-			{run: "cd checkouts/bank; " + addEdition + "compose.yaml; skep stack deploy --detach=false bank"},
+			{run: "cd checkouts/bank; " + addEdition + "compose.yaml; skep stack deploy bank"},
 			{await: bank, want: "2 row-2 wal-2"},
 			{await: "curl -qsS --noproxy '*' -m 3 http://10.77.0.1:5432/rows", want: "row-2"},
 

@@ -223,7 +223,7 @@ func (y *year) deploy(release int) {
 	for _, stack := range yearStacks {
 		skep, file := y.skep(), y.commit(stack, release)
 		deploys.Go(func() {
-			if out, err := skep.Try("stack", "deploy", "--build", "--detach=false", "-c", file, stack); err != nil {
+			if out, err := skep.Try("stack", "deploy", "--build", "-c", file, stack); err != nil {
 				y.tb.Errorf("release %d of %s: %v\n%s", release, stack, err, out)
 			}
 		})
