@@ -31,7 +31,8 @@ func (x *exchange) forward(r *route, path string) {
 	} else if x.r.ProtoAtLeast(1, 1) {
 		out.Interim = x.interim
 	}
-	resp, err := r.pool.Do(x.r.Context(), out)
+	ctx := x.r.Context()
+	r, resp, err := x.sendAcrossGap(ctx, r, out, func(to *route) (*UpstreamResponse, error) { return to.pool.Do(ctx, out) })
 	if err != nil {
 		x.fail(r, err, body)
 		return
@@ -74,13 +75,16 @@ func (x *exchange) fail(r *route, err error, body *upload) {
 	case timedOut(bodyErr):
 		x.explain(http.StatusRequestTimeout, "The body of the request has stalled.")
 	case gone:
-		if body.complete() && time.Since(x.began) >= hangTime {
+		if body.complete() && time.Since(x.began)-x.held >= hangTime {
 			x.log.Cause = CauseHung
 		}
 		x.log.Status = StatusGone
 		panic(http.ErrAbortHandler)
 	case bodyErr != nil:
 		x.explain(http.StatusBadRequest, "The body of the request is not valid.")
+	case x.meetsMaintenance(r): // it has begun while the request was held
+		x.tried = false
+		x.tellMaintenance(r)
 	case errors.Is(err, ErrNoBackend):
 		x.log.Cause = Cause(err)
 		x.w.Header().Set("Retry-After", "1")

@@ -58,7 +58,7 @@ func (x *exchange) authorize(r *route, out *UpstreamRequest, path string, forPro
 	setRequestHeaders(question.Header, to.RequestHeaders)
 	ctx, cancel := context.WithTimeout(x.r.Context(), x.server.limits.Authorize)
 	defer cancel()
-	resp, err := r.askAuthorizer(ctx, to, question)
+	to, resp, err := x.sendAcrossGap(ctx, to, question, func(to *route) (*UpstreamResponse, error) { return r.askAuthorizer(ctx, to, question) })
 	switch {
 	case errors.Is(err, errChecksNobody):
 		x.unauthorized(http.StatusServiceUnavailable, "service "+to.Service+" "+err.Error())

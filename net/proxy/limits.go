@@ -28,6 +28,7 @@ type Limits struct {
 	Connections, ClientConnections int
 	Requests, ClientRequests       int // at a time
 	Sessions, ClientSessions       int // of UDP
+	Held                           int // requests of one service that wait for the end of its gap
 	// Memory is the number of bytes in use from which new connections and requests are refused. At
 	// a third more, every connection that sends something is closed.
 	Memory uint64
@@ -39,6 +40,7 @@ type Limits struct {
 	Stall     time.Duration // for a client to send or take the next piece of a body
 	Login     time.Duration // that a password waits to be checked
 	Authorize time.Duration // for the answer of forward authentication
+	Hold      time.Duration // from the beginning of a gap, for its requests to wait
 	// Session is how long a UDP session lasts without a datagram. One whose client has sent a single
 	// datagram lasts a sixth of that.
 	Session time.Duration
@@ -50,6 +52,7 @@ func DefaultLimits() Limits {
 		Connections: 20000, ClientConnections: 1000,
 		Requests: 20000, ClientRequests: 2000,
 		Sessions: 8192, ClientSessions: 1024,
+		Held: 1000, Hold: 30 * time.Second,
 		Memory: 400 << 20,
 		Header: 10 * time.Second, Idle: 90 * time.Second, Stall: time.Minute, Login: 10 * time.Second,
 		Session: time.Minute, Authorize: 30 * time.Second,

@@ -13,6 +13,10 @@ const maintenancePage = `<!DOCTYPE html>
 </html>
 `
 
+func (x *exchange) meetsMaintenance(r *route) bool {
+	return r.Maintenance != "" && !contains(r.MaintenanceAllow, x.log.Client)
+}
+
 // tellMaintenance answers a request to a route that a user has put into maintenance, with a page that has the user's
 // message. No task gets the request, so this 503 counts neither against an update nor as a failure of the route.
 func (x *exchange) tellMaintenance(r *route) {

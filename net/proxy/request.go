@@ -40,9 +40,10 @@ type exchange struct {
 	name, port string // of the Host header
 	route      *route // nil until it is found
 	cookies    []string
-	ofTask     bool // the response is that of one of the route's tasks
-	unwritten  bool // a write to the client has failed
-	detached   bool // a tunnel ends the entry
+	held       time.Duration // how long it has waited in gaps
+	ofTask     bool          // the response is that of one of the route's tasks
+	unwritten  bool          // a write to the client has failed
+	detached   bool          // a tunnel ends the entry
 }
 
 func (s *Server) serveHTTP(w http.ResponseWriter, r *http.Request) {
@@ -152,7 +153,7 @@ func (x *exchange) serveSite(s *site) {
 		x.explain(http.StatusNotFound, "This site has no such path.")
 	case len(r.Allow) > 0 && !contains(r.Allow, x.log.Client):
 		x.refuse(RefusedAddress, http.StatusForbidden, "Your IP address is not allowed to use this site.")
-	case r.Maintenance != "" && !contains(r.MaintenanceAllow, x.log.Client):
+	case x.meetsMaintenance(r):
 		x.tellMaintenance(r)
 	case !x.withinRate(r): // before the password, whose guessing it is to slow down
 	case x.state.shared && x.server.exceedsShare(x.counter.running.Load()):

@@ -49,6 +49,7 @@ type state struct {
 	certificates map[string]*certificate
 	relays       map[Port]*relay
 	unrouted     *counter
+	replaced     chan struct{} // closed when there is a newer state
 }
 
 // NewServer returns a Server without routes and sockets.
@@ -62,7 +63,7 @@ func NewServer(limits Limits) *Server {
 		journal:  journal{started: now, refused: map[string]uint64{}, refusals: map[string]Refusal{}},
 	}
 	s.tls, s.web = s.tlsConfig(), s.httpServer()
-	s.state.Store(&state{})
+	s.state.Store(&state{replaced: make(chan struct{})})
 	s.Set(Config{})
 	return s
 }
@@ -95,10 +96,11 @@ func (s *Server) Set(c Config) (broken map[string]string) {
 	st := &state{
 		http: c.HTTP, trusted: c.Trusted, challenges: c.Challenges, unrouted: counters[""],
 		balancers: c.Balancers, healthPath: c.HealthPath, shared: isShared(&c),
-		certificates: followCertificates(old.certificates, c.Certificates),
+		certificates: followCertificates(old.certificates, c.Certificates), replaced: make(chan struct{}),
 	}
 	st.table, st.routes = newTable(c.Routes)
 	followLimiters(old.routes, st.routes)
+	followGaps(old.routes, st.routes, time.Now().Add(s.limits.Hold))
 	s.journal.followRoutes(st.routes)
 	s.journal.setSpool(c.LogSize > 0)
 	change := s.backends.Change()
@@ -115,6 +117,7 @@ func (s *Server) Set(c Config) (broken map[string]string) {
 	st.relays = followRelays(old.relays, &c, change)
 	s.state.Store(st)
 	change.Finish()
+	close(old.replaced)
 	s.closeSockets(c.Ports())
 	broken = map[string]string{}
 	for name, cert := range st.certificates {

@@ -36,6 +36,7 @@ type route struct {
 	own     *routeCounter
 	sticky  *sticky       // nil without a cookie
 	limiter *limiter      // nil without a rate limit
+	gap     *gap          // nil unless InGap is set
 	login   chan struct{} // full while one of its passwords is checked
 	// authorizerChecks is set once its authorizer is known to be no catch-all site.
 	authorizerChecks atomic.Bool

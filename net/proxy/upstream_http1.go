@@ -84,6 +84,7 @@ func (r *UpstreamResponse) exchange(ctx context.Context, c *upstreamConn, req *U
 // send writes the header, and begins to write the body.
 func (r *UpstreamResponse) send(req *UpstreamRequest) error {
 	c := r.conn
+	req.written = true
 	writeHeader(c.writer, req)
 	if err := c.writer.Flush(); err != nil || req.Body == nil {
 		return err

@@ -33,6 +33,9 @@ type UpstreamRequest struct {
 	Prefer netip.AddrPort
 	// Interim, if it is set, gets the responses of HTTP/1.1 that come before the final one.
 	Interim func(status int, header http.Header)
+
+	// written is set once the request has been written to a connection of HTTP/1.1, whatever became of it.
+	written bool
 }
 
 // repeatable reports whether the request may be sent again although the backend may have got it. The rule is that of

@@ -44,6 +44,8 @@ type Route struct {
 	Backends []netip.AddrPort
 	// Tasks has the IDs of the backends' tasks, for the log.
 	Tasks map[netip.Addr]string `json:",omitempty"`
+	// InGap is set while the service has no task because one is being replaced. The proxy then holds its requests.
+	InGap bool `json:",omitempty"`
 }
 
 // KeyPair is a certificate chain and its key, in PEM. The key is secret.
