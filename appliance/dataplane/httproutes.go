@@ -31,7 +31,7 @@ func (d *desired) proxy() (c proxyconfig.Config) {
 		return c
 	}
 	var services []*wire.ServiceRoutes
-	relayed := map[string]bool{}
+	relayed, inGap := map[string]bool{}, map[string]bool{}
 	c.Certificates, c.Challenges = map[string]proxyconfig.KeyPair{}, map[string]string{}
 	for _, f := range facts {
 		switch {
@@ -47,6 +47,8 @@ func (d *desired) proxy() (c proxyconfig.Config) {
 			c.Certificates[f.Certificate.Name] = proxyconfig.KeyPair{Chain: f.Certificate.Chain, Key: f.Certificate.Key}
 		case f.Challenge != nil:
 			c.Challenges[f.Challenge.Token] = f.Challenge.Answer
+		case f.Gap != nil:
+			inGap[f.Gap.Service] = true
 		case f.Relay != nil:
 			relayed[f.Relay.Service] = true
 		}
@@ -62,6 +64,7 @@ func (d *desired) proxy() (c proxyconfig.Config) {
 		for _, r := range s.Routes {
 			c.Routes = append(c.Routes, proxyconfig.Route{
 				Route: r.Spec, Service: s.Name, Users: r.Users, Backends: routeBackends(s, r.Spec.Port, endpointsOf[s.Service]), Tasks: tasks,
+				InGap: inGap[s.Service],
 			})
 		}
 	}

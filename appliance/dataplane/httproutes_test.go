@@ -54,6 +54,17 @@ func TestPlan_BackendsOfTheProxy(t *testing.T) {
 	}
 }
 
+func TestPlan_MarksTheRoutesOfAServiceInAGap(t *testing.T) {
+	v, routes := view(1, members(meshNetwork(), nil)), []wire.Route{{Spec: httpspec.Route{Port: 80}}}
+	v.Edge = map[string]wire.EdgeFact{
+		"a": {Routes: &wire.ServiceRoutes{Service: "web", Routes: routes}}, "a/gap": {Gap: &wire.Gap{Service: "web"}},
+		"b": {Routes: &wire.ServiceRoutes{Service: "other", Routes: routes}},
+	}
+	if got := plan(nil, at(v)).proxy().Routes; !got[0].InGap || got[1].InGap {
+		t.Errorf("got %+v", got)
+	}
+}
+
 func TestPlan_AProxyKeepsTheMeshWithoutPorts(t *testing.T) {
 	v := view(1, members(meshNetwork(), nil))
 	if d := plan(nil, at(v)); d.mesh != nil || d.proxy().HTTP {

@@ -12,7 +12,7 @@ import (
 
 // EdgeFact is a fact about the ways into the swarm from outside: the proxy, the relay for IPv6, bound
 // ports and floating addresses. Its key is ID, and exactly one of the pointers is set. Only nodes that run the
-// proxy are sent Proxy, Routes, Certificate and Challenge.
+// proxy are sent Proxy, Routes, Certificate, Challenge and Gap.
 type EdgeFact struct {
 	ID          string         `cbor:"1,keyasint,omitempty"`
 	Proxy       *Proxy         `cbor:"2,keyasint,omitempty"`
@@ -22,6 +22,7 @@ type EdgeFact struct {
 	Relay       *Relay         `cbor:"6,keyasint,omitempty"`
 	Address     *Address       `cbor:"7,keyasint,omitempty"`
 	Bound       *Bound         `cbor:"8,keyasint,omitempty"`
+	Gap         *Gap           `cbor:"9,keyasint,omitempty"`
 }
 
 // Relay says that the published ports of a service answer on IPv6.

@@ -27,6 +27,12 @@ type ServiceRoutes struct {
 	Routes  []Route `cbor:"4,keyasint,omitempty"`
 }
 
+// Gap says that a service has no task because one is being replaced, so that the proxy is to hold its requests. A node
+// below format level 7 can't decode it.
+type Gap struct {
+	Service string `cbor:"1,keyasint,omitempty"`
+}
+
 // Route is one HTTP route. If its certificate comes from a secret, Spec names that secret by its ID.
 type Route struct {
 	Spec httpspec.Route `cbor:"1,keyasint,omitempty"`

@@ -40,7 +40,7 @@ type NetworkMembers struct {
 }
 
 // Parts returns the complete set of messages for the view, without Port. They are for the node's file,
-// which the previous release must be able to read, and so lack [Network.Shown].
+// which the previous release must be able to read, and so lack [Network.Shown] and every [Gap].
 func (v *NetworkView) Parts() ([]*Networks, error) {
 	all := &Networks{Complete: true, Version: v.Version}
 	var errs error
@@ -64,7 +64,9 @@ func (v *NetworkView) Parts() ([]*Networks, error) {
 		}
 	}
 	for _, f := range sorted(v.Edge) {
-		add(NetworkItem{Edge: &f})
+		if f.Gap == nil {
+			add(NetworkItem{Edge: &f})
+		}
 	}
 	return all.Parts(), errs
 }

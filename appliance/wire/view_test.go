@@ -345,3 +345,10 @@ func TestParts_LeaveOutWhatOnlyTheAPIShows(t *testing.T) {
 		t.Errorf("got %+v, %v", parts, err)
 	}
 }
+
+func TestNetworkView_StoresNoGap(t *testing.T) {
+	v := wire.NetworkView{Version: 1, Edge: map[string]wire.EdgeFact{"gap": {ID: "gap", Gap: &wire.Gap{Service: "s"}}}}
+	if parts, err := v.Parts(); err != nil || len(parts[0].Items) > 0 {
+		t.Errorf("the previous release could not read the file: %v, %v", parts, err)
+	}
+}

@@ -60,6 +60,7 @@ func (p *networkPush) join(s *session) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	s.cursor = p.subscribers.Join(s.node)
+	s.cursor.Format = s.format
 }
 
 func (p *networkPush) unconfirmed(version uint64) []string {

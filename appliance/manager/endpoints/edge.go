@@ -15,6 +15,8 @@ import (
 type edge struct {
 	// common are the facts for all nodes, and routes those for the nodes that run the proxy.
 	common, routes feed
+	// gaps has the facts of gaps.go.
+	gaps feed
 	// relays has the facts for the nodes in withoutIPv4. It is empty while the proxy is enabled, when all nodes relay.
 	relays      feed
 	withoutIPv4 map[string]bool
@@ -29,7 +31,7 @@ type edge struct {
 
 func newEdge() edge {
 	return edge{
-		common: newFeed(), routes: newFeed(),
+		common: newFeed(), routes: newFeed(), gaps: newFeed(),
 		relays: newFeed(), withoutIPv4: map[string]bool{},
 		facts: map[store.Key][]factKey{}, proxies: map[string]bool{}, guarded: map[store.Key]bool{},
 	}
@@ -72,6 +74,9 @@ func (r *round) followEdge(keys []store.Key) {
 	}
 	for k := range dirty {
 		r.setEdge(k, edgeFacts(r.snap, k))
+		if k.Kind == object.KindService {
+			r.setGap(k.ID)
+		}
 	}
 }
 
@@ -169,10 +174,12 @@ func (e *edge) feedOf(k factKey) *feed {
 }
 
 // edgeFeeds returns the feeds that the node of a session is sent. The first is always the common one.
-func (b *State) edgeFeeds(node string) []*feed {
+func (b *State) edgeFeeds(node string, format object.Format) []*feed {
 	switch {
 	case b.unconnected[node]:
 		return nil
+	case b.edge.proxies[node] && format >= gapFormat:
+		return []*feed{&b.edge.common, &b.edge.routes, &b.edge.gaps}
 	case b.edge.proxies[node]:
 		return []*feed{&b.edge.common, &b.edge.routes}
 	case b.edge.withoutIPv4[node]:

@@ -21,6 +21,7 @@ const (
 	kindEndpoint
 	kindCommon   // a [wire.EdgeFact] for all nodes
 	kindRoute    // one for the nodes that run the proxy
+	kindGap      // one for those of them that know gaps
 	kindIPv6Only // one for the nodes without IPv4
 )
 

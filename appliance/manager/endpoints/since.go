@@ -5,10 +5,14 @@ import (
 	"slices"
 
 	"skep/appliance/wire"
+	"skep/store/object"
 )
 
 // Cursor is the position of one session in the [State].
 type Cursor struct {
+	// Format is the level of the node's program. The node is sent no fact that it could not decode.
+	Format object.Format
+
 	begun          bool
 	version, acked uint64
 	// hosts: the node was sent the hosts. They are many, and a node that is on no
@@ -31,7 +35,7 @@ func (c *Cursor) knows(b *State, network string) bool {
 // cursor on. It returns nil if there is nothing to send, and the complete set for a node
 // that is too far behind.
 func (b *State) Since(node string, c *Cursor) []*wire.Networks {
-	want, edge := b.wanted(node), b.edgeFeeds(node)
+	want, edge := b.wanted(node), b.edgeFeeds(node, c.Format)
 	needsHosts := len(want) > 0 || b.snap.WireGuard() && !b.unconnected[node]
 	if c.begun && !needsHosts && len(c.networks)+len(edge)+len(c.edge) == 0 && !c.hosts {
 		c.version = b.version // as for most nodes of a swarm without networks
@@ -39,7 +43,7 @@ func (b *State) Since(node string, c *Cursor) []*wire.Networks {
 	}
 	set := &wire.Networks{Complete: !c.begun || b.forgot(c, want) || c.outOfStep(edge), Version: b.version}
 	if set.Complete {
-		*c = Cursor{begun: true, acked: c.acked}
+		*c = Cursor{Format: c.Format, begun: true, acked: c.acked}
 	}
 	switch {
 	case c.hosts:

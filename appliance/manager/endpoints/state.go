@@ -153,6 +153,7 @@ func (b *State) Follow(ch store.Changes) Changes {
 		dirtyServices: map[string]bool{}, dirtyAttached: map[store.Key]bool{},
 	}
 	modeChanged := b.snap.WireGuard() != ch.Snapshot.WireGuard()
+	before := b.snap
 	b.snap, b.version = ch.Snapshot, ch.Snapshot.Index
 	keys := ch.Keys
 	if ch.All || modeChanged {
@@ -188,6 +189,7 @@ func (b *State) Follow(ch store.Changes) Changes {
 		r.service(id)
 	}
 	r.followEdge(keys)
+	r.followGaps(before, keys)
 	for id := range r.touched {
 		if o := r.networks[id]; o != nil {
 			for node := range o.nodes {
