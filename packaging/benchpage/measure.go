@@ -70,7 +70,7 @@ func single() []benchmark {
 		{"appliance/manager/ca", "^BenchmarkRotation$", "1x"},
 		{"exec/treesync", "^BenchmarkMemory$/^files=1000000$", "1x"},
 		{"appliance/e2e/sitetest", "^BenchmarkNewRoute$", "15x"},
-		{"appliance/e2e/sitetest", "^BenchmarkSiteChanges$", "1x"},
+		{"appliance/e2e/sitetest", "^Benchmark(SiteChanges|OnlyTask)$", "1x"},
 		{"appliance/e2e/volumetest", "^BenchmarkVolumeIO$", "30x"},
 		{"appliance/e2e/volumetest", "^BenchmarkVolumeCopy$", "1x"},
 		{"appliance/e2e/volumetest", "^BenchmarkVolumePause$/^1GB$", "3x"},

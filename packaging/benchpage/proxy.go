@@ -53,5 +53,8 @@ func ofSites() []metric {
 		all = append(all, metric{name: "failed requests in " + e[1], method: method, value: "SiteChanges " + e[0] + "-failed", unit: "requests", figure: atMost(0)})
 		method = "the same"
 	}
-	return all
+	return append(all, metric{
+		name: "failed requests while one replica with a volume is updated, or moved", method: "such POSTs to two nodes; an update, a rollback, a move and a drain",
+		value: "OnlyTask failed", unit: "requests", figure: atMost(0),
+	})
 }

@@ -1,5 +1,5 @@
 // Command app is a web application for the tests of sites. It listens at $HOST and $PORT, and on port 9
-// for what must stay unreachable. With $CRASH it ends at once.
+// for what must stay unreachable. With $CRASH it ends at once, and with $DELAY it listens late.
 package main
 
 import (
@@ -22,11 +22,15 @@ func main() {
 	if os.Getenv("CRASH") != "" {
 		log.Fatal("this release is broken")
 	}
+	delay, _ := time.ParseDuration(os.Getenv("DELAY"))
+	<-time.After(delay)
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
 	defer stop()
 	http.HandleFunc("/", page)
 	http.HandleFunc("/auth", auth)
 	http.HandleFunc("/dial", dial)
+	http.HandleFunc("/note", note)
+	http.HandleFunc("/notes", notes)
 	http.HandleFunc("/stream", stream)
 	http.Handle("/socket", websocket.Handler(func(c *websocket.Conn) { _, _ = io.Copy(c, c) }))
 	go func() { log.Fatal(http.ListenAndServe(":9", nil)) }()
@@ -44,6 +48,22 @@ func page(w http.ResponseWriter, r *http.Request) {
 	local := r.Context().Value(http.LocalAddrContextKey)
 	fmt.Fprintf(w, "name=%s local=%s path=%s for=%s proto=%s\n",
 		os.Getenv("NAME"), local, r.URL.Path, r.Header.Get("X-Forwarded-For"), r.Header.Get("X-Forwarded-Proto"))
+}
+
+// note adds one byte to a file of the volume.
+func note(w http.ResponseWriter, r *http.Request) {
+	f, err := os.OpenFile("/data/notes", os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o600)
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer f.Close()
+	fmt.Fprintln(f)
+	page(w, r)
+}
+
+func notes(w http.ResponseWriter, _ *http.Request) {
+	all, _ := os.ReadFile("/data/notes")
+	fmt.Fprintln(w, len(all), "notes")
 }
 
 // auth admits the clients whose address the proxy names.
