@@ -194,6 +194,8 @@ func revisionOf(s *object.Service) *object.Revision {
 		Devices:    s.Devices,
 		Bound:      bound,
 		Checks:     checksOf(routes),
+
+		MountsImages: len(object.MountedImages(&s.Spec.TaskTemplate)) > 0,
 	}
 }
 

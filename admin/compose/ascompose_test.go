@@ -39,6 +39,11 @@ func TestLoad_RunsServicesAsComposeDoes(t *testing.T) {
 		{services: "a: {image: web}, b: {image: web, depends_on: [a]}", want: "skep.after: a skep.after.started: a"},
 		{services: "a: {image: web}, b: {image: web, links: [a], depends_on: {a: {condition: service_healthy}}}", want: "skep.after: a", not: "started"},
 
+		{services: "a: {image: web, volumes: [{type: image, source: site, target: /s, image: {subpath: www}}]}", want: "source: site target: /s image: subpath: www"},
+		{services: "a: {image: web, volumes: [{type: image, source: b, target: /s}]}, b: {build: .}", want: "source: s-b target: /s"},
+		{services: "a: {image: web, volumes: [{type: image, target: /s, image: site}]}", want: "services.a.volumes.image: expected {subpath: PATH}"},
+		{services: "a: {image: web, volumes: [{type: tmpfs, target: /s, image: {subpath: www}}]}", want: "only for a mount with 'type: image'"},
+
 		{services: "a: {image: web, volumes: [/cache/]}", want: "name: s_a_anon.cache.{{.Task.Slot}} driver: skep"},
 		{services: "a: {image: db}", want: "a: the anonymous volume at /data is kept as s_a_anon.data.1"},
 		{services: "a: {image: db, scale: 2}", want: "name: s_a_anon.data.{{.Task.Slot}}", not: "driver"},

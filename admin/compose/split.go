@@ -54,6 +54,7 @@ func (r *reader) split(tree map[string]any) {
 	dropUnsupported(r.report, tree)
 	r.paths().takeRequiredPaths(tree)
 	checkOpenSections(r.report, tree)
+	hideImageOptions(r.report, tree)
 	r.paths().warnOfRelativeBinds(tree)
 	files := envFiles{report: r.report, disk: r.documents.disk, top: r.top(), scopes: r.documents.scopes, isProject: r.out.Specification}
 	visit(tree, "services.*.env_file", func(service map[string]any, at keyPath) { files.addFiles(service, at, "environment") })

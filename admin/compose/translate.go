@@ -64,6 +64,7 @@ func (r *reader) translate() {
 	r.out.dependsOn, r.out.orders = order.translate(stack.name, byName, labels)
 	for _, s := range byName {
 		nets.tidyAliases(s)
+		finishImageMounts(s, images.list)
 	}
 	r.out.Builds = images.order(byName, r.out.dependsOn)
 	if isProject {

@@ -31,7 +31,7 @@ func (p *planner) withCurrentData(spec swarm.ServiceSpec) swarm.ServiceSpec {
 	p.noteUnrestorableFiles(&spec, &live.Spec)
 	mounts := spec.TaskTemplate.ContainerSpec.Mounts
 	for _, present := range live.Spec.TaskTemplate.ContainerSpec.Mounts {
-		if present.Type == mount.TypeTmpfs || present.Source == "" {
+		if !object.CanHoldData(present) || present.Source == "" {
 			continue
 		}
 		i := slices.IndexFunc(mounts, func(m mount.Mount) bool { return m.Target == present.Target })

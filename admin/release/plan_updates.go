@@ -205,4 +205,4 @@ func canOverlap(spec *swarm.ServiceSpec) bool {
 }
 
 // holdsData reports whether a mount is writable and is not a tmpfs.
-func holdsData(m mount.Mount) bool { return !m.ReadOnly && m.Type != mount.TypeTmpfs }
+func holdsData(m mount.Mount) bool { return !m.ReadOnly && object.CanHoldData(m) }

@@ -10,6 +10,7 @@ import (
 
 	"skep/exec/images"
 	"skep/store"
+	"skep/store/object"
 )
 
 // GCRequest describes an image that a node would remove. Its fields are those of [images.Unused].
@@ -87,12 +88,16 @@ func neededSpecs(s *store.Snapshot, planned PlannedSpecs) (specs []*swarm.Servic
 	return append(specs, planned(s)...)
 }
 
-// namedBy reports whether a spec has the image's digest, ID or, without a digest, one of its tags.
+// namedBy reports whether a spec runs or mounts the image.
 func (r *GCRequest) namedBy(spec *swarm.ServiceSpec) bool {
 	if spec == nil || spec.TaskTemplate.ContainerSpec == nil {
 		return false
 	}
-	ref := spec.TaskTemplate.ContainerSpec.Image
+	return r.is(spec.TaskTemplate.ContainerSpec.Image) || slices.ContainsFunc(object.MountedImages(&spec.TaskTemplate), r.is)
+}
+
+// is reports whether a reference has the image's digest, ID or, without a digest, one of its tags.
+func (r *GCRequest) is(ref string) bool {
 	digests := slices.Concat(r.Targets, r.Manifests, []digest.Digest{r.ID})
 	if _, pin, pinned := strings.Cut(ref, "@"); pinned {
 		return slices.Contains(digests, digest.Digest(pin))

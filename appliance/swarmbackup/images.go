@@ -20,6 +20,7 @@ import (
 	"skep/pki/backup"
 	"skep/store"
 	"skep/store/backupspec"
+	"skep/store/object"
 	"skep/store/pace"
 )
 
@@ -62,11 +63,12 @@ type imageSet struct {
 	unread error
 }
 
-// usedImages returns the references of the images that services run, or would after a rollback.
+// usedImages returns the references of the images that services run or mount, or would after a rollback.
 func usedImages(snap *store.Snapshot) (refs []string) {
 	for _, spec := range snap.KeptSpecs() {
 		if c := spec.TaskTemplate.ContainerSpec; c != nil {
 			refs = append(refs, c.Image)
+			refs = append(refs, object.MountedImages(&spec.TaskTemplate)...)
 		}
 	}
 	slices.Sort(refs)

@@ -60,6 +60,11 @@ func (e *Engine) CreateWith(ctx context.Context, name string, req container.Crea
 		return container.CreateResponse{}, err
 	}
 	r.ImageID = rootfs.ID
+	mounted, err := e.launcher.leaseImages(ctx, r.Host.Mounts)
+	defer mounted.release()
+	if err != nil {
+		return container.CreateResponse{}, err
+	}
 	if r.Config, err = runspec.Merge(*req.Config, rootfs.Config); err != nil {
 		return container.CreateResponse{}, err
 	}
@@ -78,7 +83,7 @@ func (e *Engine) CreateWith(ctx context.Context, name string, req container.Crea
 			err = errors.Join(err, e.forget(&r))
 		}
 	}()
-	warnings, err := e.make(ctx, &r, rootfs.Lower)
+	warnings, err := e.make(ctx, &r, rootfs.Lower, mounted)
 	if err != nil {
 		return container.CreateResponse{}, err
 	}
@@ -111,7 +116,7 @@ func (e *Engine) check(r *record.Container, name string) error {
 
 // make makes a container's volumes and directories and saves its record. lower are the layers of
 // its image.
-func (e *Engine) make(ctx context.Context, r *record.Container, lower []string) (warnings []string, err error) {
+func (e *Engine) make(ctx context.Context, r *record.Container, lower []string, mounted mountedImages) (warnings []string, err error) {
 	for _, g := range r.Extra.Volumes {
 		if err = e.cfg.Volumes.Provide(ctx, g); err != nil {
 			return nil, err
@@ -120,6 +125,7 @@ func (e *Engine) make(ctx context.Context, r *record.Container, lower []string) 
 	if r.Mounts, err = e.mounts.Resolve(ctx, &r.Config, &r.Host); err != nil {
 		return nil, err
 	}
+	mounted.pin(r.Mounts)
 	if err = e.mounts.Inherit(ctx, r); err != nil {
 		return nil, err
 	}

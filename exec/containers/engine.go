@@ -156,7 +156,7 @@ func newEngine(cfg Config, m runspec.Machine) *Engine {
 		Dirs: dirs, Networks: cfg.Networks, LocalNetworks: cfg.LocalNetworks, StandaloneAttachments: cfg.StandaloneAttachments,
 		DNS: cfg.Defaults.DNS, Index: e.index, Logger: logger,
 	}
-	e.mounts = &launch.Mounter{Dirs: dirs, Volumes: cfg.Volumes, Index: e.index, DockerPaths: cfg.DockerPaths}
+	e.mounts = &launch.Mounter{Dirs: dirs, Images: cfg.Images, Volumes: cfg.Volumes, Index: e.index, DockerPaths: cfg.DockerPaths}
 	e.jobs = &launch.Builder{Dirs: dirs, Machine: m, Exe: cfg.Exe, Index: e.index, Procs: e.procs, Mounts: e.mounts, CDIDirs: cfg.CDIDirs}
 	e.layers = &fileaccess.Opener{Dirs: dirs, Images: cfg.Images, Mounts: e.mounts, Jobs: e.jobs}
 	e.shims = &procs.ShimStarter{Exe: cfg.Exe, ExeReady: cfg.ExeReady, Background: e.runner.background, Logger: logger}

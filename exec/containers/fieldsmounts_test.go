@@ -41,7 +41,7 @@ func mountFields(t *testing.T) []field {
 		{"HostConfig.Mounts[].BindOptions.ReadOnlyForceRecursive", devices(`"ReadOnlyForceRecursive":true`), sees("read /proc/self/mounts", " /m/pts devpts ro,")},
 		{"HostConfig.Mounts[].BindOptions.ReadOnlyNonRecursive", devices(`"ReadOnlyNonRecursive":true`), sees("read /proc/self/mounts", " /m/pts devpts rw,")},
 		{"HostConfig.Mounts[].ClusterOptions", `{"HostConfig":{"Mounts":[{"Type":"cluster","Target":"/m","ClusterOptions":{}}]}}`, refused(`mount type unknown: "cluster"`)},
-		{"HostConfig.Mounts[].ImageOptions.Subpath", `{"HostConfig":{"Mounts":[{"Type":"image","Target":"/m","ImageOptions":{"Subpath":"x"}}]}}`, refused(`mount type unknown: "image"`)},
+		{"HostConfig.Mounts[].ImageOptions.Subpath", `{"HostConfig":{"Mounts":[{"Type":"image","Source":"testbox","Target":"/m","ImageOptions":{"Subpath":"x"}}]}}`, shownBy("TestMounts_OfAnImage")},
 		{"HostConfig.Mounts[].BindOptions.Propagation", bind(`,"BindOptions":{"Propagation":"both"}`), refused("invalid propagation mode: both")}, // right ones need a machine: appliance/e2e/swarmtest/testdata/swarm/privileged.txtar
 		{"HostConfig.Mounts[].TmpfsOptions.Mode", tmpfs(`"Mode":448`), sees("read /proc/self/mounts", "mode=700")},
 		{"HostConfig.Mounts[].TmpfsOptions.Options", tmpfs(`"Options":[["exec"]]`), sees("read /proc/self/mounts", "tmpfs /m tmpfs rw,nosuid,nodev,relatime")},

@@ -35,7 +35,7 @@ type launcher struct {
 func (la *launcher) launch(ctx context.Context, c *instance) (*shim.Process, error) {
 	defer la.shims.WarmCgroups(ctx)()
 	r := c.Record()
-	if err := cmp.Or(la.admit(ctx, r.Config.Image, r.ImageID), checkDisks(la.mounts.Volumes, &r)); err != nil {
+	if err := cmp.Or(la.admitAll(ctx, &r), checkDisks(la.mounts.Volumes, &r)); err != nil {
 		return nil, err
 	}
 	rootfs, err := la.images.Rootfs(ctx, r.ImageID)
@@ -53,7 +53,7 @@ func (la *launcher) launch(ctx context.Context, c *instance) (*shim.Process, err
 	if err = la.nets.WriteNames(&r, at); err != nil {
 		return nil, fmt.Errorf("write hosts, hostname and resolv.conf: %w", err)
 	}
-	spec, binds, err := la.jobs.StartSpec(&r, at.Namespace)
+	spec, binds, err := la.jobs.StartSpec(ctx, &r, at.Namespace)
 	if err != nil {
 		return nil, err
 	}

@@ -102,13 +102,18 @@ func (in *inspector) StoppedContainers(ctx context.Context) map[string]fileacces
 	return all
 }
 
-// ImageUsers returns the containers that were created from an image.
+// ImageUsers returns the containers that were created from an image, or mount it.
 func (e *Engine) ImageUsers(imageID string) (users []images.User) {
 	for _, c := range e.index.all() {
-		if r := c.Record(); r.ImageID == imageID {
+		r := c.Record()
+		for name, id := range r.Images() {
+			if id != imageID {
+				continue
+			}
 			s := c.Status()
 			isSpare := r.IsSpentTask(s) && len(e.mountsWithWAL(&r)) == 0 // as in TaskLayers
-			users = append(users, images.User{Container: c.id, Image: r.Config.Image, Running: s.Running, Ended: isSpare})
+			users = append(users, images.User{Container: c.id, Image: name, Running: s.Running, Ended: isSpare})
+			break
 		}
 	}
 	return users

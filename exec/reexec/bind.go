@@ -1,9 +1,11 @@
 package reexec
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"strconv"
 
 	"golang.org/x/sys/unix"
@@ -18,6 +20,9 @@ type Bind struct {
 	// Subpath, if not empty, is the part of Source to mount. Links on the way are untrusted.
 	Subpath string
 	At      string
+	// Image, if not empty, names an image. Source is then a new directory, at which its Layers are mounted.
+	Image  string   `json:",omitempty"`
+	Layers []string `json:",omitempty"`
 }
 
 func (b *Bind) mount() error {
@@ -49,19 +54,34 @@ func (b *Bind) open() (*os.File, error) {
 	if b.PID != 0 {
 		return inMountsOf(b.PID, func() (*os.File, error) { return cloneTree(unix.AT_FDCWD, b.Source, 0) })
 	}
+	name := b.Source
+	if b.Image != "" {
+		name = "image " + b.Image
+		if err := b.mountLayers(); err != nil {
+			return nil, fmt.Errorf("%s: %w", name, err)
+		}
+	}
 	dir, err := os.Open(b.Source)
 	if err != nil {
 		return nil, err
 	}
 	defer dir.Close()
-	tree, err := cloneTree(int(dir.Fd()), b.Subpath, unix.RESOLVE_BENEATH)
+	tree, err := cloneTree(int(dir.Fd()), cmp.Or(b.Subpath, "."), unix.RESOLVE_BENEATH)
 	if errors.Is(err, unix.EXDEV) {
-		return nil, fmt.Errorf("subpath %s: path concatenation escapes the base directory %s", b.Subpath, b.Source)
+		return nil, fmt.Errorf("subpath %s: path concatenation escapes the base directory %s", b.Subpath, name)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("subpath of %s: %w", b.Source, err)
+		return nil, fmt.Errorf("subpath of %s: %w", name, err)
 	}
 	return tree, nil
+}
+
+// mountLayers mounts an image at Source, which also serves as its bottom layer: an overlay takes no fewer than two.
+func (b *Bind) mountLayers() error {
+	if err := os.Mkdir(b.Source, 0o755); err != nil || len(b.Layers) == 0 {
+		return err
+	}
+	return mountRoot(b.Source, &Root{Lower: append(slices.Clone(b.Layers), b.Source)})
 }
 
 // cloneTree resolves a path once, and copies the mounts at and below what it has found.

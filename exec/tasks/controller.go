@@ -96,8 +96,11 @@ func (c *Controller) Prepare(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	doubt, err := c.pull(ctx, req.Image)
+	doubt, err := c.pull(ctx, req.Image, c.a.Revision.Auth)
 	if err != nil {
+		return err
+	}
+	if err = c.pullMounted(ctx); err != nil {
 		return err
 	}
 	markFallback(req.Labels, doubt)
@@ -128,12 +131,12 @@ func (c *Controller) Prepare(ctx context.Context) error {
 
 // pull pulls the image, unless this node has it and it is named by digest. If the pull fails, an
 // image that the node has is used. doubt is why the registry may have a newer image.
-func (c *Controller) pull(ctx context.Context, ref string) (doubt string, err error) {
+func (c *Controller) pull(ctx context.Context, ref string, auth *registry.AuthConfig) (doubt string, err error) {
 	here := c.x.Images.Complete(ref)
 	if here && digested(ref) {
 		return "", nil
 	}
-	err = c.x.Images.Pull(ctx, ref, "", c.a.Revision.Auth, func(m jsonstream.Message) {
+	err = c.x.Images.Pull(ctx, ref, "", auth, func(m jsonstream.Message) {
 		if warning, ok := strings.CutPrefix(m.Status, "Warning: "); ok { // the tag came from another node
 			doubt = warning
 		}

@@ -91,7 +91,7 @@ func TestPull_OnlyWhatIsNotWhole(t *testing.T) {
 	} {
 		c := controller(t, &box{}, 80)
 		c.x.Images = &tt.shelf
-		if _, err := c.pull(t.Context(), tt.ref); !errors.Is(err, tt.err) || tt.shelf.pulled != tt.pulled {
+		if _, err := c.pull(t.Context(), tt.ref, nil); !errors.Is(err, tt.err) || tt.shelf.pulled != tt.pulled {
 			t.Errorf("%s, %+v: pulled %d times, %v", tt.ref, tt.shelf, tt.shelf.pulled, err)
 		}
 	}
@@ -110,7 +110,7 @@ func TestPull_DoubtsOnlyATagThatItsRegistryDidNotConfirm(t *testing.T) {
 	} {
 		c := controller(t, &box{}, 80)
 		c.x.Images = &tt.shelf
-		if doubt, err := c.pull(t.Context(), "app:1"); err != nil || doubt != tt.want {
+		if doubt, err := c.pull(t.Context(), "app:1", nil); err != nil || doubt != tt.want {
 			t.Errorf("%s: %q, %v", name, doubt, err)
 		}
 	}
@@ -131,7 +131,7 @@ func TestPull_SaysWhatToDoIfNoNodeHasTheImage(t *testing.T) {
 	} {
 		c := controller(t, &box{}, 80)
 		c.x.Images = &shelf{fails: tt.fails}
-		if _, err := c.pull(t.Context(), tt.ref); !errors.Is(err, denied) || !regexp.MustCompile(tt.want).MatchString(err.Error()) {
+		if _, err := c.pull(t.Context(), tt.ref, nil); !errors.Is(err, denied) || !regexp.MustCompile(tt.want).MatchString(err.Error()) {
 			t.Errorf("%s: %v, want %s", tt.ref, err, tt.want)
 		}
 	}
@@ -142,7 +142,7 @@ func TestPull_SaysThatAnIDNeedsAName(t *testing.T) {
 	for ref, fails := range map[string]error{id: errors.New("invalid repository name"), id[:12]: errors.Join(registries.ErrImageID, transfer.ErrOnNoNode)} {
 		c := controller(t, &box{}, 80)
 		c.x.Images = &shelf{fails: fails}
-		if _, err := c.pull(t.Context(), ref); !strings.HasPrefix(fmt.Sprint(err), "No such image: "+ref+": this node does not have it") {
+		if _, err := c.pull(t.Context(), ref, nil); !strings.HasPrefix(fmt.Sprint(err), "No such image: "+ref+": this node does not have it") {
 			t.Errorf("%s: %v", ref, err)
 		}
 	}
@@ -154,7 +154,7 @@ func TestPull_WaitsAWhileForANodeThatStopsSending(t *testing.T) {
 		c.x.Images = images
 		for i, fails := range []error{transfer.ErrInterrupted, transfer.ErrOnNoNode, transfer.ErrInterrupted} {
 			images.fails = fails
-			if _, err := c.pull(t.Context(), "app:1"); err == nil || errors.Is(err, taskerr.ErrTemporary) != (i < 2) {
+			if _, err := c.pull(t.Context(), "app:1", nil); err == nil || errors.Is(err, taskerr.ErrTemporary) != (i < 2) {
 				t.Errorf("try %d: %v", i, err)
 			}
 			time.Sleep(senderGrace / 2)

@@ -59,7 +59,7 @@ func demandsOf(a *object.Assignment, healthy bool, inImage network.PortSet) (d d
 	d.healthy = healthy
 	d.exposesAny = len(inImage) > 0 || a.Revision.Service.Labels[labelspec.Expose] != ""
 	d.writesMount = slices.ContainsFunc(a.Revision.Spec.ContainerSpec.Mounts, func(m mount.Mount) bool {
-		return !m.ReadOnly && m.Type != mount.TypeTmpfs
+		return !m.ReadOnly && object.CanHoldData(m)
 	})
 	d.address = meshAddress(a)
 	d.named = len(a.Revision.Spec.Networks) > 0

@@ -270,6 +270,7 @@ func checkMount(m *mount.Mount) error {
 		if m.Source != "" {
 			return bad("invalid tmpfs source, source must be empty")
 		}
+	case mount.TypeImage: // the managers have checked it
 	default:
 		return bad("invalid mount type: %s", m.Type)
 	}

@@ -55,7 +55,10 @@ func (x *Executor) CreateRestoreTest(ctx context.Context, a *object.Assignment, 
 		return nil, err
 	}
 	if !x.Images.Complete(req.Image) {
-		if _, err = c.pull(ctx, req.Image); err != nil {
+		if _, err = c.pull(ctx, req.Image, c.a.Revision.Auth); err == nil {
+			err = c.pullMounted(ctx)
+		}
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -108,7 +111,7 @@ func standIn(m mount.Mount, scratch Scratch) mount.Mount {
 		restored = scratch.Name
 	}
 	switch {
-	case m.Type == mount.TypeTmpfs:
+	case !object.CanHoldData(m):
 		return m
 	case m.Type == mount.TypeVolume && restored != "":
 		var o mount.VolumeOptions

@@ -289,6 +289,8 @@ type Revision struct {
 	// Devices is set if Options include CDI devices. A stored revision may have such labels that nobody has checked, so
 	// without it they have no effect.
 	Devices bool `cbor:",omitempty"`
+	// MountsImages is set if Spec has a mount of type image. It keeps the tasks off the nodes that would reject them.
+	MountsImages bool `cbor:",omitempty" format:"7"`
 }
 
 // Task is one attempt to run a revision of a service. Its spec is that of the

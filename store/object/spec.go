@@ -23,6 +23,19 @@ func MountsOf(t *swarm.TaskSpec) []mount.Mount {
 	return t.ContainerSpec.Mounts
 }
 
+// MountedImages returns the sources of a task's mounts of type image.
+func MountedImages(t *swarm.TaskSpec) (images []string) {
+	for _, m := range MountsOf(t) {
+		if m.Type == mount.TypeImage {
+			images = append(images, m.Source)
+		}
+	}
+	return images
+}
+
+// CanHoldData reports whether a mount is of a type that keeps what a task writes.
+func CanHoldData(m mount.Mount) bool { return m.Type != mount.TypeTmpfs && m.Type != mount.TypeImage }
+
 // ScaledToZero reports whether a service is replicated, and asks for no replicas.
 func ScaledToZero(spec *swarm.ServiceSpec) bool {
 	m := spec.Mode.Replicated

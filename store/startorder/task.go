@@ -54,7 +54,7 @@ func revisionFor(svc *object.Service, node string) *object.Revision {
 	return &object.Revision{
 		ServiceID: svc.ID, SpecVersion: swarm.Version{Index: svc.Version.Index + 1},
 		Service: svc.Spec.Annotations, Spec: spec, Auth: svc.Auth, Restricted: svc.Restricted, Options: svc.Options, Devices: svc.Devices,
-		PreDeploy: true,
+		PreDeploy: true, MountsImages: len(object.MountedImages(&spec)) > 0,
 	}
 }
 

@@ -2,9 +2,11 @@ package hostapi
 
 import (
 	"maps"
+	"path/filepath"
 	"slices"
 	"strings"
 
+	"github.com/distribution/reference"
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/mount"
 
@@ -20,8 +22,12 @@ func CheckMounts(all []mount.Mount) error {
 		switch m.Type {
 		case mount.TypeCluster:
 			return httpapi.Unbuilt("cluster volumes are")
-		case mount.TypeImage, mount.TypeNamedPipe:
-			return httpapi.Unbuilt(string(m.Type) + " mounts are")
+		case mount.TypeNamedPipe:
+			return httpapi.Unbuilt("npipe mounts are")
+		case mount.TypeImage:
+			if err := checkImageMount(m); err != nil {
+				return err
+			}
 		default:
 		}
 		for _, o := range []struct {
@@ -39,6 +45,16 @@ func CheckMounts(all []mount.Mount) error {
 				return httpapi.Invalid("%s must not be specified on mount type %q", o.name, m.Type)
 			}
 		}
+	}
+	return nil
+}
+
+func checkImageMount(m mount.Mount) error {
+	if _, err := reference.ParseAnyReference(m.Source); err != nil {
+		return httpapi.Invalid("the mount at %.200s: its source %.200q is not the name of an image, such as alpine:3", m.Target, m.Source)
+	}
+	if o := m.ImageOptions; o != nil && o.Subpath != "" && !filepath.IsLocal(o.Subpath) {
+		return httpapi.Invalid("the mount at %.200s: its subpath %.200q must be a relative path within the image, such as usr/bin", m.Target, o.Subpath)
 	}
 	return nil
 }

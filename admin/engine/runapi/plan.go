@@ -144,7 +144,7 @@ func setCommand(c *swarm.ContainerSpec, req api.RunRequest) error {
 func protectData(c *swarm.ContainerSpec) (notes []string) {
 	var targets []string
 	for i := range c.Mounts {
-		if m := &c.Mounts[i]; m.Type != mount.TypeTmpfs && m.Source != "" && !m.ReadOnly {
+		if m := &c.Mounts[i]; object.CanHoldData(*m) && m.Source != "" && !m.ReadOnly {
 			m.ReadOnly = true
 			targets = append(targets, m.Target)
 		}

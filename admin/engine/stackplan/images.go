@@ -36,6 +36,8 @@ const findTimeout = time.Minute
 type pinResult struct {
 	warnings warning.List
 	withheld string
+	// ofMounts is withheld for the images that the service mounts.
+	ofMounts []string
 }
 
 // pinAll gives each spec the digest of its image.
@@ -46,6 +48,7 @@ func (p *planner) pinAll(ctx context.Context, specs []swarm.ServiceSpec, req api
 	for i := range specs {
 		g.Go(func() (err error) {
 			results[i], err = p.pin(ctx, &specs[i], req)
+			results[i].ofMounts = p.pinMounts(ctx, &specs[i], req)
 			return err
 		})
 	}
@@ -55,6 +58,7 @@ func (p *planner) pinAll(ctx context.Context, specs []swarm.ServiceSpec, req api
 		if results[i].withheld != "" {
 			p.Withheld = append(p.Withheld, results[i].withheld)
 		}
+		p.Withheld = append(p.Withheld, results[i].ofMounts...)
 		if note := p.movedTag(&specs[i], req); note != "" {
 			p.Notes = append(p.Notes, note)
 		}
@@ -121,7 +125,7 @@ func (p *planner) pin(ctx context.Context, spec *swarm.ServiceSpec, req api.Rele
 	}
 	why := fmt.Sprintf("service %s: its running tasks would be stopped to switch to the image %s, which was not found on any node or in a registry", spec.Name, pinned.Tag)
 	// A preview only warns, because the real deploy may build the image first, or bring a login for its registry.
-	if isPreview := len(req.Services) == 0; isPreview {
+	if isPreview(req) {
 		result.warnings = append(result.warnings, warning.Warning{Code: warning.ImageMissing, Subject: spec.Name, Text: why})
 		return result, nil
 	}
@@ -156,6 +160,9 @@ func (a *API) FindImages(ctx context.Context, plan CheckedPlan) error {
 	}
 	return g.Wait()
 }
+
+// isPreview reports whether a request only asks what a deploy would do.
+func isPreview(req api.ReleaseRequest) bool { return len(req.Services) == 0 }
 
 func stopsFirst(spec *swarm.ServiceSpec) bool {
 	return spec.UpdateConfig == nil || spec.UpdateConfig.Order != swarm.UpdateOrderStartFirst

@@ -131,3 +131,15 @@ func TestRule7_ATagThatItsRegistryDoesNotResolveIsWithheld(t *testing.T) {
 		}
 	}
 }
+
+func TestRule7_AMountedImageBelongsToTheRelease(t *testing.T) {
+	for want, req := range map[string]api.ReleaseRequest{"new": {}, "old": {KeepImages: []string{"s_app"}}} {
+		p := movedSwarm(t, mount.Mount{Type: mount.TypeImage, Source: pinned("old"), Target: "/m"})
+		specs := []swarm.ServiceSpec{appSpec("app:1")}
+		specs[0].TaskTemplate.ContainerSpec.Mounts = []mount.Mount{{Type: mount.TypeImage, Source: "app:1", Target: "/m"}}
+		err := p.pinAll(t.Context(), specs, req)
+		if got := object.MountedImages(&specs[0].TaskTemplate); err != nil || got[0] != pinned(want) {
+			t.Errorf("got %s, %v, want the %s image", got, err, want)
+		}
+	}
+}

@@ -52,7 +52,11 @@ func (op *Opener) MountStopped(ctx context.Context, r *record.Container, withMou
 		return rootfs.MountLayers(ctx, slices.Concat([]string{o.Upper}, o.Lower), o.Empty)
 	}
 	in := op.Jobs.Input(r, "")
-	binds := op.Mounts.Subpaths(r, in)
+	binds, err := op.Mounts.ImageBinds(ctx, r, in)
+	if err != nil {
+		return nil, err
+	}
+	binds = append(binds, op.Mounts.Subpaths(r, in)...)
 	spec, _, err := runspec.Generate(in)
 	if err != nil {
 		return nil, err

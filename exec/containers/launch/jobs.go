@@ -2,6 +2,7 @@ package launch
 
 import (
 	"cmp"
+	"context"
 	"encoding/json"
 	"fmt"
 	"path/filepath"
@@ -55,7 +56,7 @@ func (b *Builder) Plan(r *record.Container, j *reexec.Job) (shim.Plan, error) {
 // StartSpec returns the specification for a start, and the mounts that the creator has to
 // prepare for it. It looks up what may differ between starts: devices, the processes of other
 // containers, and the node's mounts.
-func (b *Builder) StartSpec(r *record.Container, netns string) (_ *specs.Spec, _ []reexec.Bind, err error) {
+func (b *Builder) StartSpec(ctx context.Context, r *record.Container, netns string) (_ *specs.Spec, _ []reexec.Bind, err error) {
 	in := b.Input(r, netns)
 	in.Config.Env = slices.Concat(in.Config.Env, r.Extra.Env)
 	if in.Paths.Disks, err = disks(&r.Host.Resources); err != nil {
@@ -76,7 +77,11 @@ func (b *Builder) StartSpec(r *record.Container, netns string) (_ *specs.Spec, _
 	if err != nil {
 		return nil, nil, err
 	}
-	binds := slices.Concat(shm, shared, b.Mounts.Subpaths(r, in))
+	ofImages, err := b.Mounts.ImageBinds(ctx, r, in)
+	if err != nil {
+		return nil, nil, err
+	}
+	binds := slices.Concat(shm, shared, ofImages, b.Mounts.Subpaths(r, in))
 	spec, _, err := runspec.Generate(in)
 	return spec, binds, err
 }

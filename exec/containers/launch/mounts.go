@@ -26,6 +26,7 @@ import (
 // Mounter resolves and prepares the mounts of containers.
 type Mounter struct {
 	Dirs    record.Dirs
+	Images  Images
 	Volumes *volumes.Store
 	Index   record.Index
 	// DockerPaths are mounted in place of Docker's.

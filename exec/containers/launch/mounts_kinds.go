@@ -50,6 +50,8 @@ func (mt *Mounter) mount(ctx context.Context, m *mount.Mount) (record.Mount, err
 		return mt.bindMount(*m, bad)
 	case mount.TypeVolume:
 		return mt.volumeMount(ctx, m, bad)
+	case mount.TypeImage:
+		return mt.imageMount(m), nil
 	case mount.TypeTmpfs:
 		if m.Source != "" {
 			return bad("field Source must not be specified")

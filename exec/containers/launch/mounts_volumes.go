@@ -63,7 +63,7 @@ func (mt *Mounter) volumeSource(r *record.Container, p record.Mount) string {
 // could replace a directory in it by a link before it is mounted.
 func (mt *Mounter) Subpaths(r *record.Container, in *runspec.Input) (binds []reexec.Bind) {
 	for i, p := range r.Mounts {
-		if p.Subpath != "" {
+		if p.Volume != "" && p.Subpath != "" {
 			in.Paths.Mounts[i].Source = mt.volumeSource(r, p)
 			binds = append(binds, reexec.Bind{Source: p.Mount.Source, Subpath: p.Subpath, At: in.Paths.Mounts[i].Source})
 		}

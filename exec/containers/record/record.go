@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"crypto/rand"
 	"encoding/hex"
+	"iter"
 	"slices"
 	"strings"
 	"time"
@@ -60,10 +61,26 @@ type Mount struct {
 	// removed with the container.
 	Volume          string `json:",omitempty"`
 	Fill, Anonymous bool   `json:",omitempty"`
-	// Subpath is the part of the volume that is mounted; empty means all.
+	// ImageID is set for a mount of type image. Point.Name is then the name that the request gave it.
+	ImageID string `json:",omitempty"`
+	// Subpath is the part of the volume or image that is mounted; empty means all.
 	Subpath string `json:",omitempty"`
 	// Hidden mounts are not shown by the API, as in Docker: those of --tmpfs.
 	Hidden bool `json:",omitempty"`
+}
+
+// Images yields the name and the ID of the container's image, and of those that it mounts.
+func (r *Container) Images() iter.Seq2[string, string] {
+	return func(yield func(name, id string) bool) {
+		if !yield(r.Config.Image, r.ImageID) {
+			return
+		}
+		for _, m := range r.Mounts {
+			if m.ImageID != "" && !yield(m.Point.Name, m.ImageID) {
+				return
+			}
+		}
+	}
 }
 
 // Requested returns the type, source and propagation of the mount in the form of a request.
