@@ -36,7 +36,7 @@ func CreateService(tx *Tx, spec swarm.ServiceSpec, auth *registry.AuthConfig) *o
 func UpdateService(tx *Tx, old *object.Service, spec swarm.ServiceSpec, auth *registry.AuthConfig) *object.Service {
 	s := old.Clone().(*object.Service)
 	s.Options = old.Options && maps.Equal(object.OptionLabels(&old.Spec), object.OptionLabels(&spec))
-	s.Devices = old.Devices && s.Options
+	s.Devices, s.Hooks = old.Devices && s.Options, old.Hooks && s.Options
 	s.Spec = object.Copy(spec)
 	if auth != nil {
 		s.Auth = auth
@@ -56,7 +56,7 @@ func UpdateService(tx *Tx, old *object.Service, spec swarm.ServiceSpec, auth *re
 	if old.PreviousSpec == nil || !failed && !repeated {
 		s.PreviousSpec = &old.Clone().(*object.Service).Spec
 		s.PreviousAuth, s.PreviousRestricted = old.Auth, old.Restricted
-		s.PreviousOptions, s.PreviousDevices = old.Options, old.Devices
+		s.PreviousOptions, s.PreviousDevices, s.PreviousHooks = old.Options, old.Devices, old.Hooks
 		s.PreviousOrder = old.Order
 	}
 	put(tx, old, s, time.Now())
@@ -84,6 +84,7 @@ func RollbackService(tx *Tx, old *object.Service, automatic bool, message string
 	s.PreviousSpec, s.PreviousAuth, s.PreviousRestricted = nil, nil, false
 	s.Options, s.PreviousOptions = old.PreviousOptions, old.Options && !automatic
 	s.Devices, s.PreviousDevices = old.PreviousDevices, old.Devices && !automatic
+	s.Hooks, s.PreviousHooks = old.PreviousHooks, old.Hooks && !automatic
 	s.Order, s.PreviousOrder = old.RolledBackOrder(), nil
 	if !automatic {
 		s.PreviousOrder = old.Order
@@ -145,6 +146,13 @@ func GrantDevices(tx *Tx, s *object.Service) {
 	}
 }
 
+// GrantHooks is [GrantOptions] for [object.Revision.Hooks].
+func GrantHooks(tx *Tx, s *object.Service) {
+	for r := range tx.newRevisions(s) {
+		s.Hooks, r.Hooks = true, true
+	}
+}
+
 // newRevisions returns the revisions that tx creates for a service.
 func (tx *Tx) newRevisions(s *object.Service) iter.Seq[*object.Revision] {
 	return func(yield func(*object.Revision) bool) {
@@ -192,6 +200,7 @@ func revisionOf(s *object.Service) *object.Revision {
 		Routed:     httpspec.Ports(routes),
 		Options:    s.Options,
 		Devices:    s.Devices,
+		Hooks:      s.Hooks,
 		Bound:      bound,
 		Checks:     checksOf(routes),
 

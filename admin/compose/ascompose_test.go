@@ -39,6 +39,16 @@ func TestLoad_RunsServicesAsComposeDoes(t *testing.T) {
 		{services: "a: {image: web}, b: {image: web, depends_on: [a]}", want: "skep.after: a skep.after.started: a"},
 		{services: "a: {image: web}, b: {image: web, links: [a], depends_on: {a: {condition: service_healthy}}}", want: "skep.after: a", not: "started"},
 
+		{
+			services: `a: {image: web, post_start: [{command: 'a "b c"', user: 0, privileged: "true", working_dir: /w, environment: {N: 1}}]}`,
+			want:     `[{"command":["a","b c"],"user":"0","privileged":true,"working_dir":"/w","environment":["N=1"]}]`,
+		},
+		{services: "a: {image: web, pre_stop: [command: [a], command: b]}", want: `skep.pre-stop: '[{"command":["a"]},{"command":["b"]}]'`},
+		{services: "a: {image: web, pre_stop: stop.sh}", want: "services.a.pre_stop: expected a list of hooks"},
+		{services: "a: {image: web, pre_stop: [user: root]}", want: "services.a.pre_stop: hook 1: it needs a command"},
+		{services: "a: {image: web, pre_stop: [{command: a, workdir: /}]}", want: "services.a.pre_stop.workdir: unknown key"},
+		{services: "a: {image: web, pre_stop: [{command: a, working_dir: w}]}", want: "must be an absolute path"},
+
 		{services: "a: {image: web, volumes: [{type: image, source: site, target: /s, image: {subpath: www}}]}", want: "source: site target: /s image: subpath: www"},
 		{services: "a: {image: web, volumes: [{type: image, source: b, target: /s}]}, b: {build: .}", want: "source: s-b target: /s"},
 		{services: "a: {image: web, volumes: [{type: image, target: /s, image: site}]}", want: "services.a.volumes.image: expected {subpath: PATH}"},
@@ -113,5 +123,16 @@ func TestLoad_KeepsToTheRulesByWhichAStackRuns(t *testing.T) {
 	const want = "constraints: - node.id!=B image: db volumes: - type: bind source: /run/skep.sock target: /s - type: volume source: s_a_anon.data"
 	if got := strings.Join(strings.Fields(string(printed)), " "); !strings.Contains(got, want) {
 		t.Errorf("got %s", got)
+	}
+}
+
+func TestLoad_RefusesHooksThatAManagerWouldIgnore(t *testing.T) {
+	old := swarm.Node{ID: "m1", ManagerStatus: &swarm.ManagerStatus{}}
+	_, err := Load(Options{
+		Files: []Source{{Text: []byte("services: {a: {image: web, pre_stop: [command: x]}}")}}, Stack: "s", Swarm: &api.StackSwarm{Nodes: []swarm.Node{old}},
+		Variables: map[string]string{}, ReadFile: func(string, bool) ([]byte, error) { return nil, fs.ErrNotExist },
+	})
+	if !strings.Contains(fmt.Sprint(err), "manager m1 is too old for post_start and pre_stop") {
+		t.Errorf("got %v", err)
 	}
 }

@@ -19,14 +19,9 @@ func splitCommands(r *report, tree map[string]any) {
 		if !ok {
 			return
 		}
-		parser := shellwords.NewParser()
-		words, err := parser.Parse(line)
-		if err != nil {
-			r.fail(at, "it cannot be split into arguments: close its quotes, put brackets in quotes, or write it as a list")
+		words, ok := splitCommand(r, line, at)
+		if !ok {
 			return
-		}
-		if parser.Position >= 0 { // the parser has stopped at a shell operator
-			r.warn(at, warning.CommandCutOff, "it is not run by a shell, so it is cut off at the first ; & | < or > outside of quotes, as in Docker Compose: to run all of it, write sh -c '...'")
 		}
 		list := make([]any, len(words))
 		for i, word := range words {
@@ -34,6 +29,19 @@ func splitCommands(r *report, tree map[string]any) {
 		}
 		service[at.key()] = list
 	})
+}
+
+func splitCommand(r *report, line string, at keyPath) (words []string, ok bool) {
+	parser := shellwords.NewParser()
+	words, err := parser.Parse(line)
+	if err != nil {
+		r.fail(at, "it cannot be split into arguments: close its quotes, put brackets in quotes, or write it as a list")
+		return nil, false
+	}
+	if parser.Position >= 0 { // the parser has stopped at a shell operator
+		r.warn(at, warning.CommandCutOff, "it is not run by a shell, so it is cut off at the first ; & | < or > outside of quotes, as in Docker Compose: to run all of it, write sh -c '...'")
+	}
+	return words, true
 }
 
 // warnOfComments is for files that are read by Docker's rules. It warns of each command of which Docker's loader

@@ -107,7 +107,7 @@ func TestRule1_AnErrorNeverChangesTheKind(t *testing.T) {
 		"user: ${TAG:?only .env has it}": "c.yml:15: services.web.user",
 		"\n  new: {image: 'new:$TAG'}":   "c.yml:16: services.new.image",
 		"imgae: web":                     "c.yml:15: services.web.imgae: unknown key",
-		"post_start: [command: x]":       "c.yml:15: services.web.post_start: cannot deploy this setting",
+		"pre_start: [command: x]":        "c.yml:15: services.web.pre_start: cannot deploy this setting",
 	} {
 		if _, err := Load(optionsFor(object.SwarmStackFile, differentByKind+added)); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v, want %s", added, err, want)

@@ -22,7 +22,7 @@ import (
 func containerLabel(key string) string {
 	switch key {
 	case "privileged", "devices", "gpus", "device_cgroup_rules", "shm_size", "security_opt", "tmpfs", "pid", "uts", "ipc",
-		"cgroup_parent", "group_add", "domainname", "cpu_shares", "cpuset":
+		"cgroup_parent", "group_add", "domainname", "cpu_shares", "cpuset", "post_start", "pre_stop":
 		return labelspec.Prefix + strings.ReplaceAll(key, "_", "-")
 	case "cgroup", "cgroupns_mode":
 		return labelspec.Cgroupns
@@ -94,6 +94,8 @@ func (r *labeler) labelValue(v any, at keyPath) string {
 			list = append(list, r.labelItem(item, at))
 		}
 		return joined(list)
+	case "post_start", "pre_stop":
+		return hooksLabel(r.report, v, at)
 	}
 	value := r.scalarText(v, at)
 	switch {

@@ -28,7 +28,7 @@ type unsupportedKey struct {
 func unsupportedKeys() []unsupportedKey {
 	return []unsupportedKey{
 		{patterns: inServices("volumes_from volume_driver"), why: "define a top-level volume, and mount it in each service", needed: true},
-		{patterns: inServices("pre_start post_start pre_stop"), why: "services have no hooks: use the entrypoint, or the label skep.pre-deploy", needed: true},
+		{patterns: inServices("pre_start"), why: "use the entrypoint, or the label skep.pre-deploy", needed: true},
 		{patterns: "models " + inServices("models provider"), why: "it needs a Docker Compose plugin", needed: true},
 		{patterns: "jobs", why: "use a service with deploy.mode: replicated-job", needed: true},
 		{patterns: inServices("use_api_socket"), why: "bind-mount the node's API socket instead", needed: true, harmless: "false"},

@@ -38,6 +38,7 @@ func (r *reader) translate() {
 		byName[s.Name] = s
 		keys := serviceKeys{report: r.report, at: keyPath{"services", s.Name}, values: r.extras[s.Name]}
 		labels.labelKeys(s, keys)
+		checkHookLevel(r.report, s, r.Swarm)
 		nets.networkMode(s, keys)
 		s.Ports = unique(s.Ports)
 		labels.label(&s.Deploy.Labels, labelspec.PublishAddress, r.ports.labelFor(s), keys.at.to("ports"))

@@ -96,6 +96,9 @@ func Labels(labels map[string]string) string {
 	if labelspec.Apply(labels, &container.Config{}, h) != nil {
 		return "a label that is not valid"
 	}
+	if labelspec.HasPrivilegedHook(labels) {
+		return "a privileged hook"
+	}
 	return cmp.Or(privileges(h), namespaces(h), Resources(&h.Resources), mounts(h))
 }
 

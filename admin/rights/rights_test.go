@@ -244,3 +244,13 @@ func TestContainer_MayReadTheTimeZoneAndIsToldWhichMountItMayNot(t *testing.T) {
 		}
 	}
 }
+
+func TestLabels_APrivilegedHookNeedsAnAdmin(t *testing.T) {
+	for hooks, want := range map[string]string{`[{"command":["a"]}]`: "", `[{"command":["a"],"privileged":true}]`: "a privileged hook"} {
+		for _, label := range []string{"skep.post-start", "skep.pre-stop"} {
+			if got := rights.Labels(map[string]string{label: hooks}); got != want {
+				t.Errorf("%s=%s: got %q, want %q", label, hooks, got, want)
+			}
+		}
+	}
+}

@@ -27,6 +27,7 @@ import (
 	"skep/exec/shim"
 	"skep/exec/volumes"
 	"skep/net/endpoint"
+	"skep/store/labelspec"
 )
 
 // Images gives containers their root file systems.
@@ -105,6 +106,8 @@ type Extra struct {
 	Inherited map[string]string
 	// StandIns are the named volumes that stand for anonymous ones. Like those, they are refilled from a task's image.
 	StandIns []string
+	// PostStart are the hooks for [Engine.PostStart]. PreStop run before the signal of each stop.
+	PostStart, PreStop []labelspec.Hook
 }
 
 // File is a file that is given to a container.

@@ -96,6 +96,7 @@ func (e *Engine) stop(ctx context.Context, c *instance, sig string, grace graceP
 		defer c.isSaving.Store(false)
 	}
 	e.nets.Drain(ctx, c.id, before.Pid, e.runner.stopped)
+	e.preStop(ctx, c, grace.length)
 	began := time.Now()
 	defer c.beginGrace(grace.length)()
 	if err = e.signals.signal(c, s); err != nil {

@@ -19,6 +19,7 @@ import (
 	"skep/exec/images/transfer"
 	"skep/exec/taskerr"
 	"skep/store/errkind"
+	"skep/store/labelspec"
 	"skep/store/object"
 )
 
@@ -119,6 +120,8 @@ func (c *Controller) Prepare(ctx context.Context) error {
 		Spec:         specOf(c.a),
 		Inherited:    inherited,
 		StandIns:     c.standIns(req.HostConfig.Mounts),
+		PostStart:    hooksOf(c.a.Revision, labelspec.PostStart),
+		PreStop:      hooksOf(c.a.Revision, labelspec.PreStop),
 	})
 	if errdefs.IsConflict(err) || errdefs.IsAlreadyExists(err) {
 		// The name is taken if an earlier attempt has created the container. Other conflicts, such as a volume's, are failures.
@@ -185,6 +188,9 @@ func (c *Controller) Start(ctx context.Context) error {
 		}
 	}
 	if err := c.awaitPath(ctx, in.ID); err != nil {
+		return err
+	}
+	if err := c.postStart(ctx); err != nil {
 		return err
 	}
 	if in.Config != nil && hasHealthcheck(in.Config.Healthcheck) {
@@ -269,6 +275,9 @@ func (c *Controller) Wait(ctx context.Context) error {
 	}
 	await, err := c.x.Containers.Wait(ctx, c.name, container.WaitConditionNotRunning)
 	if err != nil {
+		return err
+	}
+	if err = c.postStart(ctx); err != nil { // a user may have restarted the container
 		return err
 	}
 	defer c.reportFallback(in.Config)()

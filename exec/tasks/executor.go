@@ -49,6 +49,8 @@ type Executor struct {
 	WasStopped func(name string) bool
 	// InspectAtRest describes a container once no restart of it is under way. It may be nil.
 	InspectAtRest func(ctx context.Context, name string) (container.InspectResponse, error)
+	// PostStart runs the post_start hooks of a container, unless they have run. Only tasks with hooks need it.
+	PostStart func(ctx context.Context, name string) error
 	// IsAwaited reports whether a client is attached to a container that has not started. Only runs need it.
 	IsAwaited func(name string) bool
 	// Within runs f on a thread in the network namespace at a path.

@@ -77,6 +77,10 @@ func addOptions(rev *object.Revision, req container.CreateRequest) error {
 	if !rev.Devices {
 		delete(options, labelspec.GPUs)
 	}
+	if !rev.Hooks {
+		delete(options, labelspec.PostStart)
+		delete(options, labelspec.PreStop)
+	}
 	if err := labelspec.Apply(options, req.Config, req.HostConfig); err != nil {
 		return errkind.Errorf(errdefs.ErrInvalidArgument, "%v", err)
 	}

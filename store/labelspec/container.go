@@ -16,7 +16,7 @@ import (
 func ContainerLabels() []string {
 	return []string{
 		Privileged, Devices, GPUs, DeviceRules, ShmSize, SecurityOpt, Tmpfs, PID, UTS, IPC, Cgroupns, CgroupParent,
-		GroupAdd, Domainname, CPUShares, Cpuset,
+		GroupAdd, Domainname, CPUShares, Cpuset, PostStart, PreStop,
 	}
 }
 
@@ -83,6 +83,8 @@ func set(label, value string, c *container.Config, h *container.HostConfig) (err
 		h.CPUShares, err = shares(value)
 	case Cpuset:
 		h.CpusetCpus = value
+	case PostStart, PreStop: // they have no setting in Docker's API
+		_, err = Hooks(value)
 	}
 	return err
 }

@@ -193,6 +193,14 @@ const (
 	// Cpuset is a set of CPUs, such as `0-2,4`.
 	// Admin: no
 	Cpuset = "skep.cpuset"
+	// PostStart is a JSON array of commands that run in the container after it has started.
+	// Admin: if one is privileged
+	// See: docs/compose.md#hooks
+	PostStart = "skep.post-start"
+	// PreStop is a JSON array of commands that run in the container before it is stopped.
+	// Admin: if one is privileged
+	// See: docs/compose.md#hooks
+	PreStop = "skep.pre-stop"
 )
 
 // The other labels of a container.

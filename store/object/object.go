@@ -259,6 +259,8 @@ type Service struct {
 	AuthPaths map[string]string `cbor:",omitempty"`
 	// Devices and PreviousDevices are [Revision.Devices] for Spec and PreviousSpec.
 	Devices, PreviousDevices bool `cbor:",omitempty"`
+	// Hooks and PreviousHooks are [Revision.Hooks] for Spec and PreviousSpec.
+	Hooks, PreviousHooks bool `cbor:",omitempty" format:"7"`
 }
 
 // Revision is one version of what a service's tasks run. It is written together
@@ -289,6 +291,8 @@ type Revision struct {
 	// Devices is set if Options include CDI devices. A stored revision may have such labels that nobody has checked, so
 	// without it they have no effect.
 	Devices bool `cbor:",omitempty"`
+	// Hooks is [Revision.Devices] for the labels post-start and pre-stop.
+	Hooks bool `cbor:",omitempty" format:"7"`
 	// MountsImages is set if Spec has a mount of type image. It keeps the tasks off the nodes that would reject them.
 	MountsImages bool `cbor:",omitempty" format:"7"`
 }

@@ -11,7 +11,8 @@ import (
 // SameSetup reports whether labels give the tasks of two revisions the same. Addresses in the routing
 // mesh do not count, because they change without the tasks.
 func (r *Revision) SameSetup(o *Revision) bool {
-	return r.Options == o.Options && r.Devices == o.Devices && slices.Equal(r.Routed, o.Routed) && slices.Equal(r.hostBindings(), o.hostBindings())
+	sameGrants := r.Options == o.Options && r.Devices == o.Devices && r.Hooks == o.Hooks
+	return sameGrants && slices.Equal(r.Routed, o.Routed) && slices.Equal(r.hostBindings(), o.hostBindings())
 }
 
 func (r *Revision) hostBindings() (host []labelspec.Binding) {

@@ -115,6 +115,9 @@ func (a *API) create(ctx context.Context, stack, name string, req api.RunRequest
 		if svc.Devices {
 			store.GrantDevices(tx, run)
 		}
+		if svc.Hooks {
+			store.GrantHooks(tx, run)
+		}
 		store.RestrictService(tx, run, svc.Restricted || hostaccess.Restricts(ctx, spec))
 		mark(tx)
 		id = run.ID

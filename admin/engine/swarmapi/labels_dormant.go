@@ -31,6 +31,17 @@ func devicesApply(old *object.Service, spec swarm.ServiceSpec) bool {
 	return old == nil || old.Devices || !reflect.DeepEqual(asked, object.SharedDevices(&old.Spec.TaskTemplate))
 }
 
+// hooksApply is [devicesApply] for hooks, whose labels 1.2.0 stores unchecked. They stay dormant while one is unchanged.
+func hooksApply(old *object.Service, spec swarm.ServiceSpec) bool {
+	labels := ContainerOf(spec).Labels
+	asked := labelspec.HookLabels(labels)
+	if len(asked) == 0 || !LabelsApply(old, spec) {
+		return false
+	}
+	isUnchanged := func(label string) bool { return labels[label] == ContainerOf(old.Spec).Labels[label] }
+	return old == nil || old.Hooks || !slices.ContainsFunc(asked, isUnchanged)
+}
+
 // EffectiveLabels returns a spec as rights are decided on it: without the options, unless they apply.
 func EffectiveLabels(spec swarm.ServiceSpec, applies bool) swarm.ServiceSpec {
 	if !applies && len(object.OptionLabels(&spec)) > 0 {
@@ -64,6 +75,9 @@ func DormantLabels(svc *object.Service, rev *object.Revision) string {
 		labels = slices.Sorted(maps.Keys(object.OptionLabels(&svc.Spec)))
 	} else if !svc.Devices && len(object.SharedDevices(&svc.Spec.TaskTemplate)) > 0 {
 		labels = []string{labelspec.GPUs}
+	}
+	if svc.Options && !svc.Hooks {
+		labels = append(labels, labelspec.HookLabels(ContainerOf(svc.Spec).Labels)...)
 	}
 	if bindings, err := labelspec.Bindings(svc.Spec.Labels); err != nil || rev != nil && len(rev.Bound) < len(bindings) {
 		labels = append(labels, labelspec.PublishAddress)

@@ -24,6 +24,9 @@ func labelsStep() pipeline.Step {
 			if devicesApply(c.Old, *c.Spec) {
 				store.GrantDevices(tx, c.New)
 			}
+			if hooksApply(c.Old, *c.Spec) {
+				store.GrantHooks(tx, c.New)
+			}
 			return nil
 		},
 	}
@@ -34,6 +37,7 @@ func dormantWarnings(old *object.Service, spec swarm.ServiceSpec) warning.List {
 	next := pipeline.Drafted(old, spec)
 	next.Options = LabelsApply(old, spec)
 	next.Devices = devicesApply(old, spec)
+	next.Hooks = hooksApply(old, spec)
 	if text := DormantLabels(next, nil); text != "" {
 		return warning.List{{Code: warning.DormantLabels, Subject: spec.Name, Text: text}}
 	}

@@ -29,6 +29,6 @@ func (a *API) Undeployed(ctx context.Context, s *store.Snapshot, spec swarm.Serv
 	}
 	svc := pipeline.Drafted(nil, spec)
 	svc.Auth = logins.For(c.Image)
-	svc.Options, svc.Devices = LabelsApply(nil, spec), devicesApply(nil, spec)
+	svc.Options, svc.Devices, svc.Hooks = LabelsApply(nil, spec), devicesApply(nil, spec), hooksApply(nil, spec)
 	return svc, a.pinner(s, nil, &svc.Spec, svc.Auth).pin(ctx).Texts(), nil
 }

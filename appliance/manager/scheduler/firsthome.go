@@ -9,6 +9,7 @@ import (
 	"skep/store"
 	"skep/store/bindpaths"
 	"skep/store/homes"
+	"skep/store/labelspec"
 	"skep/store/object"
 	"skep/store/volumes"
 )
@@ -91,6 +92,7 @@ func offerOf(s *store.Snapshot, node *object.Node, users, expected []swarm.Servi
 func demandOf(spec swarm.ServiceSpec) *demand {
 	rev := &object.Revision{ServiceID: spec.Name, Spec: spec.TaskTemplate, Endpoint: spec.EndpointSpec}
 	rev.Devices = len(object.SharedDevices(&rev.Spec)) > 0
+	rev.Hooks = len(labelspec.HookLabels(object.OptionLabels(&spec))) > 0
 	rev.MountsImages = len(object.MountedImages(&rev.Spec)) > 0
 	return newDemand(rev)
 }

@@ -184,6 +184,7 @@ func (w *Workloads) OpenContainers(ctx context.Context) (err error) {
 		KeptLog:         w.KeptLogs.Read,
 		WasStopped:      w.Containers.WasStopped,
 		InspectAtRest:   w.Containers.InspectAtRest,
+		PostStart:       w.Containers.PostStart,
 		IsAwaited:       w.Containers.IsAwaited,
 		Resources:       w.machine.Host.GenericResources(),
 		Devices:         func() devicespec.Inventory { return cdi.Read(cdi.Dirs()).Inventory },

@@ -182,6 +182,8 @@ type Extra struct {
 	// Inherited is not saved: the mounts have the result.
 	Inherited map[string]string `json:"-"`
 	StandIns  []string          `json:",omitempty"`
+
+	PostStart, PreStop []labelspec.Hook `json:",omitempty"`
 }
 
 func invalid(format string, args ...any) error {
