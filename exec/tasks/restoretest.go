@@ -55,12 +55,12 @@ func (x *Executor) CreateRestoreTest(ctx context.Context, a *object.Assignment, 
 		return nil, err
 	}
 	if !x.Images.Complete(req.Image) {
-		if _, err = c.pull(ctx, req.Image, c.a.Revision.Auth); err == nil {
-			err = c.pullMounted(ctx)
-		}
-		if err != nil {
+		if _, err = c.pull(ctx, req.Image, a.Revision.Auth); err != nil {
 			return nil, err
 		}
+	}
+	if err = c.pullMounted(ctx); err != nil {
+		return nil, err
 	}
 	isolate(req, scratch)
 	made, err := x.Containers.CreateWith(ctx, c.name, req, containers.Extra{Files: fs, StopGrace: c.grace()})
