@@ -48,6 +48,8 @@ type StackRequest struct {
 	KeepImages []string `json:",omitempty"`
 	// PullImages has the full names of the services that take the newest image of their tag, even as a data store with data.
 	PullImages []string `json:",omitempty"`
+	// Built has the images that a deploy would build. They are not looked up, and their services keep what they run.
+	Built []string `json:",omitempty"`
 	// Inactive has the full names of the services whose profiles are not active. Prune leaves them.
 	Inactive []string `json:",omitempty"`
 	// Digest, unless it is empty, must be that of the plan for a deployment to go ahead.

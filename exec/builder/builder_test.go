@@ -216,3 +216,27 @@ func TestBuild_PullsItsBaseIfItIsMissingOrAskedTo(t *testing.T) {
 		}
 	}
 }
+
+func TestBuild_OfADeployTakesTheStepsOfTheRunningImage(t *testing.T) {
+	b := newFixture(t)
+	build := func(tag, content string) string {
+		b.tags = []string{tag}
+		b.build(t, "Dockerfile", "FROM scratch\nCOPY file /\nCMD [\"x\"]", "file", content)
+		image, err := b.store.Rootfs(t.Context(), tag)
+		if err != nil {
+			t.Fatal(err)
+		}
+		image.Release()
+		return image.ID
+	}
+	running := build("running", "a")
+	// Another node has the image, but none of its steps in its cache.
+	b.Builder = builder.Open(t.Context(), builder.Config{Dir: t.TempDir(), Images: b.store, Containers: b.runs, Logger: slog.New(slog.DiscardHandler)})
+	b.deploy = buildspec.ParseDeploy(buildspec.Deploy{ID: "d", Running: "running"}.String())
+	if build("same", "a") != running || build("edited", "b") == running {
+		t.Error("only the same files are to give the running image")
+	}
+	if b.noCache = true; build("fresh", "a") == running {
+		t.Error("--no-cache has used the running image")
+	}
+}

@@ -33,6 +33,7 @@ type job struct {
 	built     map[int]*stage           // nil while a stage is being built
 	opened    map[string]*images.Draft // by the name in the Dockerfile
 	cacheFrom []*images.Draft
+	running   *images.Draft   // of [buildspec.Deploy.Running], or nil
 	declared  map[string]bool // the names of ARG in the stages so far
 	used      uses            // by the instructions so far
 	// step counts the instructions; instruction is the current one, without values of variables.
@@ -73,7 +74,7 @@ func (b *Builder) Build(ctx context.Context, req buildspec.Build, progress func(
 	if j.mounts.needsRefill {
 		j.warn("a cache mount was emptied after earlier steps had filled it, so those steps will run again")
 		j.plan, _ = newPlan(j.dockerfile, &j.req, j.contexts) // as before; executing an instruction changes it
-		j.step = 0
+		j.step, j.running = 0, nil
 		clear(j.built)
 		last, err = j.buildStages(ctx)
 	}
@@ -131,6 +132,11 @@ func (j *job) prepare(ctx context.Context) (err error) {
 	}
 	if err = j.applyIgnoreFile(ctx); err != nil {
 		return err
+	}
+	if ref := j.req.Deploy.Running; ref != "" {
+		if d, err := j.work.Open(ctx, ref); err == nil { // without it, the steps run
+			j.running = d
+		}
 	}
 	for _, ref := range j.req.CacheFrom {
 		if d, err := j.work.Open(ctx, ref); err == nil {

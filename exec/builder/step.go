@@ -45,6 +45,11 @@ func (s *stage) addStepWith(ctx context.Context, line string, secrets digest.Dig
 		step = rerun{build: s.period, secrets: secrets}
 	}
 	r, found := s.cached(keys, line, step)
+	// Another node may have built the image that the service runs. Its step gives that image again, and so replaces
+	// no task. A newer step of this node wins, because somebody has asked for it, perhaps with --no-cache.
+	if deployed, ok := s.deployedStep(line); ok && (!found || deployed.Created.After(r.Created)) {
+		r, found = deployed, true
+	}
 	if found {
 		unlock() // a slow client must not hold up other builds
 		s.tell(buildspec.StepCached, "")
@@ -99,6 +104,14 @@ func (s *stage) cached(keys []string, line string, step rerun) (result, bool) {
 		}
 	}
 	return result{}, false
+}
+
+// deployedStep returns the next step from the image that a deploy is about to replace, if that has it.
+func (s *stage) deployedStep(line string) (result, bool) {
+	if s.running == nil || s.noCache {
+		return result{}, false
+	}
+	return nextStep(s.image, s.running, line)
 }
 
 // nextStep returns the step of another image that follows the whole of image, if it has the line.

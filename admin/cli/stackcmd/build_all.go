@@ -43,6 +43,7 @@ func (d *deployer) buildAll(ctx context.Context, checkout mounts.Checkout, proje
 			}
 		}
 		fmt.Fprintln(d.docker.Out(), "Building image", b.Image)
+		deploy.Running = d.fetchRunning(ctx, project.Name+"_"+b.Service, b.Image)
 		log := newBuildLog(d.docker.Out())
 		id, err := d.buildOne(ctx, b, deploy, project.Inline, log)
 		for _, text := range log.end(err != nil) { // the builder's stream has no codes

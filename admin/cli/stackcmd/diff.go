@@ -58,9 +58,14 @@ func diffCommand(docker command.Cli) *cobra.Command {
 
 // request prints what the mounts become, and returns the request for a plan.
 func (in *input) request(cmd *cobra.Command, docker command.Cli, name string) (req api.StackRequest, warnings []string, err error) {
-	o, _, s, err := in.read(cmd, docker, name)
+	o, first, s, err := in.read(cmd, docker, name)
 	if err != nil {
 		return req, nil, err
+	}
+	for _, b := range first.Builds {
+		if first.Specification { // a deploy builds only a project by default
+			s.unbuilt = append(s.unbuilt, b.Image)
+		}
 	}
 	p, err := s.prepare(cmd.Context(), o, inspectImages)
 	if err != nil {
@@ -70,9 +75,12 @@ func (in *input) request(cmd *cobra.Command, docker command.Cli, name string) (r
 	warnings = slices.Concat(p.Warnings.OnceLast().Texts(), p.folders.Withheld, p.folders.Remedies)
 	in.hasBuilds = len(p.Builds) > 0
 	for _, b := range p.Builds {
-		warnings = append(warnings, b.Place+": nothing is built for the comparison, which uses the existing image "+b.Image)
+		if !slices.Contains(s.unbuilt, b.Image) {
+			warnings = append(warnings, b.Place+": nothing is built for the comparison, which uses the existing image "+b.Image)
+		}
 	}
 	req, err = p.request()
+	req.Built = s.unbuilt
 	return req, warnings, err
 }
 

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"net/http"
 	"net/url"
+	"slices"
 
 	"github.com/docker/cli/cli/command"
 	"github.com/moby/moby/api/types/registry"
@@ -24,6 +25,8 @@ type target struct {
 	docker command.Cli
 	// allowEmpty is --allow-empty: services may be deployed although they would no longer find their present data.
 	allowEmpty bool
+	// unbuilt are the images that a deploy would build, and that a preview therefore does not look up.
+	unbuilt []string
 }
 
 // askServer returns the server if it is a manager of Skep. The error is [errNotSkep] if it lacks Skep's routes.
@@ -68,6 +71,9 @@ func (s target) swarmOf(ctx context.Context, name string) (*api.StackSwarm, erro
 // imageVolumes returns the paths that an image declares with VOLUME. If login is set, the request includes the
 // user's credentials for the image's registry.
 func (s target) imageVolumes(ctx context.Context, image string, login bool) (paths []string, err error) {
+	if slices.Contains(s.unbuilt, image) {
+		return nil, errors.New("the image has not been built yet")
+	}
 	header := http.Header{}
 	if login {
 		token, err := command.RetrieveAuthTokenFromImage(s.docker.ConfigFile(), image)

@@ -96,6 +96,10 @@ func (p *planner) pin(ctx context.Context, spec *swarm.ServiceSpec, req api.Rele
 	if old != nil {
 		live = &old.Spec
 	}
+	// The image that a deploy would build does not exist yet, and a registry's image of that name would be another one.
+	if isPreview(req) && slices.Contains(req.Built, spec.Labels[api.ImageLabel]) {
+		req.Built, req.ResolveImage = nil, api.ResolveNever
+	}
 	keepsImage := release.KeepsImage(req, live, spec)
 	if !keepsImage && p.keepsDataStore(ctx, old, spec, req) {
 		result.warnings, keepsImage = p.newerImage(ctx, old, *spec, req), true

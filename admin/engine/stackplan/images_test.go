@@ -86,7 +86,7 @@ func TestRule12_ADataStoreWithDataKeepsItsImage(t *testing.T) {
 		"without data":         {mount: config, port: "5432/tcp", want: pinned("new")},
 		"an application":       {mount: volume, port: "8080/tcp", want: pinned("new")},
 		"pull_policy: always":  {mount: volume, port: "5432/tcp", req: api.ReleaseRequest{PullImages: []string{"s_app"}}, want: pinned("new")},
-		"built":                {mount: volume, port: "5432/tcp", req: api.ReleaseRequest{Built: []string{"app:1"}}, want: pinned("new")},
+		"built":                {mount: volume, port: "5432/tcp", req: api.ReleaseRequest{Built: []string{"app:1"}, Services: make([]swarm.ServiceSpec, 1)}, want: pinned("new")},
 		"another tag":          {mount: volume, port: "5432/tcp", image: "app:2", want: strings.Replace(pinned("new"), ":1", ":2", 1)},
 		"a digest":             {mount: volume, port: "5432/tcp", image: pinned("named"), want: pinned("named")},
 	} {
@@ -140,6 +140,21 @@ func TestRule7_AMountedImageBelongsToTheRelease(t *testing.T) {
 		err := p.pinAll(t.Context(), specs, req)
 		if got := object.MountedImages(&specs[0].TaskTemplate); err != nil || got[0] != pinned(want) {
 			t.Errorf("got %s, %v, want the %s image", got, err, want)
+		}
+	}
+}
+
+func TestPreview_DoesNotLookUpAnImageThatWouldBeBuilt(t *testing.T) {
+	for service, want := range map[string]string{"s_app": pinned("old"), "s_new": "app:1"} {
+		p := movedSwarm(t)
+		p.api.Services.ResolveImage = func(context.Context, string, *registry.AuthConfig) (imagetag.Resolution, error) {
+			return imagetag.Resolution{}, errors.New("looked up")
+		}
+		specs := []swarm.ServiceSpec{appSpec("app:1")}
+		specs[0].Name = service
+		err := p.pinAll(t.Context(), specs, api.ReleaseRequest{Built: []string{"app:1"}})
+		if got := specs[0].TaskTemplate.ContainerSpec.Image; err != nil || got != want || len(p.Warnings)+len(p.Withheld) > 0 {
+			t.Errorf("%s: got %s, %q, %q, %v", service, got, p.Warnings, p.Withheld, err)
 		}
 	}
 }

@@ -82,7 +82,7 @@ func (a *API) PlanFile(ctx context.Context, name string, req api.StackRequest) (
 			return wanted, api.StackPlan{}, err
 		}
 	}
-	images := api.ReleaseRequest{Logins: req.Logins, KeepImages: wanted.KeepImages, PullImages: wanted.PullImages}
+	images := api.ReleaseRequest{Logins: req.Logins, KeepImages: wanted.KeepImages, PullImages: wanted.PullImages, Built: req.Built}
 	if req.OnlyCheck {
 		images.ResolveImage = api.ResolveNever
 	}
