@@ -33,6 +33,7 @@ func TestApply_SetsEveryOption(t *testing.T) {
 		"skep.gpus": "all", "skep.shm-size": "1m", "skep.security-opt": `["seccomp={\"a\":1,\"b\":2}", "no-new-privileges:true"]`,
 		"skep.tmpfs": "/run/:size=1m,exec,/tmp", "skep.pid": "host", "skep.uts": "host", "skep.ipc": "none", "skep.cgroupns": "host",
 		"skep.cgroup-parent": "/p", "skep.group-add": "audio,7", "skep.domainname": "d.test", "skep.cpu-shares": "512", "skep.cpuset": "0-1,3",
+		"skep.post-start": `[{"command":["a"]}]`, "skep.pre-stop": "[]",
 	}
 	if len(labelspec.Options(labels)) != len(labelspec.ContainerLabels()) {
 		t.Error("the test lacks a label")

@@ -102,17 +102,20 @@ func (p *API) createOnBest(ctx context.Context, v View, s *Spec, pull bool) (_ *
 	}
 	q := request{method: http.MethodPost, path: "/containers/create", query: url.Values{"name": {s.Name}, "platform": {s.platform}}, body: s.Body}
 	err = p.call(ctx, n, q, &created)
-	for _, image := range s.images() {
-		// With mounts, the node may lack any of several images. A fetch of one that it has could move its tag.
-		isOnOthers := hasImage(v.Hosts(), image)
-		isMissing := errdefs.IsNotFound(err) && (len(s.images()) == 1 || strings.Contains(err.Error(), image))
-		if !isMissing || !pull && !isOnOthers {
-			continue
-		}
-		if err := p.fetchImage(ctx, n, image, s.platform); err != nil {
+	if errdefs.IsNotFound(err) && (pull || hasImage(v.Hosts(), s.Image)) {
+		if err := p.fetchImage(ctx, n, s.Image, s.platform); err != nil {
 			return n, created, onNode(n, err)
 		}
 		err = p.call(ctx, n, q, &created)
+	}
+	for _, m := range s.HostConfig.Mounts {
+		// A node answers 404 only for the container's own image, because clients then pull that.
+		lacksImage := m.Type == mount.TypeImage && errdefs.IsInvalidArgument(err) && strings.Contains(err.Error(), "No such image: "+m.Source)
+		if lacksImage && (pull || hasImage(v.Hosts(), m.Source)) {
+			if err = p.fetchImage(ctx, n, m.Source, s.platform); err == nil {
+				err = p.call(ctx, n, q, &created)
+			}
+		}
 	}
 	if err == nil {
 		p.remember(created.ID, n)
@@ -121,17 +124,6 @@ func (p *API) createOnBest(ctx context.Context, v View, s *Spec, pull bool) (_ *
 		p.seen.note(n.ID, false, s.summary(created.ID, time.Now().Unix()))
 	}
 	return n, created, onNode(n, err)
-}
-
-// images returns the container's image and those that it mounts, in the order in which a node looks for them.
-func (s *Spec) images() []string {
-	all := []string{s.Image}
-	for _, m := range s.HostConfig.Mounts {
-		if m.Type == mount.TypeImage {
-			all = append(all, m.Source)
-		}
-	}
-	return all
 }
 
 // Discard removes a container, also after ctx has ended. Its volumes stay.

@@ -62,7 +62,7 @@ func expectPin(t *testing.T, req api.ReleaseRequest, version string, isNamed boo
 }
 
 func TestRule7_ImagesBelongToTheirReleaseByID(t *testing.T) {
-	expectPin(t, api.ReleaseRequest{Built: []string{"app:1"}, BuiltIDs: map[string]string{"app:1": "own"}}, "own", false)
+	expectPin(t, api.ReleaseRequest{Services: make([]swarm.ServiceSpec, 1), Built: []string{"app:1"}, BuiltIDs: map[string]string{"app:1": "own"}}, "own", false)
 }
 
 func TestRule12_ATagThatHasMovedIsNamed(t *testing.T) {

@@ -52,6 +52,7 @@ func TestCheck(t *testing.T) {
 		{"c:skep.tmpfs=/a:rro", "c:skep.tmpfs=/a:rro,size=1m", ""},
 		{"c:skep.tmpfs=/a:rro", "c:skep.tmpfs=/a:rro,idmap", `invalid tmpfs option "idmap"`},
 		{"", "skep.owner", ""},
+		{"", "c:skep.pre-stop=./stop.sh", `label skep.pre-stop: "./stop.sh" is not valid: want [{"command"`},
 		{"", "c:skep.cpuset=all", "label skep.cpuset: "},
 		{"", "c:skep.security-opt=apparmor=mine", "does not use AppArmor"},
 		{"c:skep.pid=wrong", "c:skep.pid=wrong", ""},
