@@ -103,3 +103,13 @@ func TestCheck_RefusesOptionsOfATmpfsMountThatDockerRefuses(t *testing.T) {
 		}
 	}
 }
+
+func TestDormantLabels_NameHooksThatNoManagerHasChecked(t *testing.T) {
+	svc := &object.Service{Service: swarm.Service{Spec: specOf(`c:skep.shm-size=1m c:skep.pre-stop=[{"command":["a"]}]`)}, Options: true}
+	if got := swarmapi.DormantLabels(svc, nil); !strings.HasSuffix(got, ": skep.pre-stop") {
+		t.Errorf("got %q", got)
+	}
+	if svc.Hooks = true; swarmapi.DormantLabels(svc, nil) != "" {
+		t.Error("checked hooks count as dormant")
+	}
+}
