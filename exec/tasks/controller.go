@@ -1,6 +1,7 @@
 package tasks
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -194,7 +195,7 @@ func (c *Controller) Start(ctx context.Context) error {
 		return err
 	}
 	if in.Config != nil && hasHealthcheck(in.Config.Healthcheck) {
-		if err := c.awaitHealth(ctx); err != nil {
+		if err := c.awaitHealth(ctx, in.Config); err != nil {
 			return err
 		}
 	}
@@ -203,12 +204,13 @@ func (c *Controller) Start(ctx context.Context) error {
 
 // awaitHealth returns nil when the container is healthy, and an error when it has ended or is unhealthy.
 // If health is only reported, that error says that the task runs.
-func (c *Controller) awaitHealth(ctx context.Context) error {
+func (c *Controller) awaitHealth(ctx context.Context, config *container.Config) error {
 	tick := time.NewTicker(healthPoll)
 	defer tick.Stop()
-	for began := time.Now(); ; {
+	c.heard.healthSince = cmp.Or(c.heard.healthSince, time.Now())
+	for {
 		state, err := c.health(ctx)
-		givenUp := state == container.Unhealthy || time.Since(began) > reportGrace
+		givenUp := state == container.Unhealthy || time.Since(c.heard.healthSince) > reportGrace
 		switch {
 		case err != nil:
 			return err
@@ -216,6 +218,11 @@ func (c *Controller) awaitHealth(ctx context.Context) error {
 			return nil
 		case state == exited:
 			return taskerr.ErrFinished
+		case givenUp && c.isExcused(ctx, config):
+			if c.heard.lacks != awaitsMigration {
+				c.heard.lacks = awaitsMigration
+				return errkind.Errorf(taskerr.ErrTemporary, "%s%s", object.NotServing, awaitsMigration)
+			}
 		case givenUp && c.onlyReportsHealth():
 			return c.reportHealth(ctx, state)
 		case state == container.Unhealthy:

@@ -1,6 +1,7 @@
 package tasks
 
 import (
+	"cmp"
 	"net/netip"
 	"slices"
 	"strings"
@@ -70,12 +71,24 @@ func demandsOf(a *object.Assignment, healthy bool, inImage network.PortSet) (d d
 			d.routed = append(d.routed, ServedPort{Number: number, Address: d.address})
 		}
 	}
+	routes, _ := httpspec.Parse(a.Revision.Service.Labels) // wrong labels give no routes
+	if labelspec.IsTrial(a.Revision.Service) {
+		// Nothing leads to it, so it is asked from inside.
+		routes, _ = httpspec.Parse(labelspec.TrialRoutes(a.Revision.Service))
+		d.address = netip.AddrFrom4([4]byte{127, 0, 0, 1})
+		for _, r := range routes {
+			if r.Port != 0 { // a redirect has none
+				d.routed = append(d.routed, ServedPort{Number: r.Port, Address: d.address})
+			}
+		}
+		d.ports = d.routed
+	}
 	candidates := d.routed
 	if !healthy {
 		candidates = d.ports
 		// One is enough, so that a route with a wrong port does not keep the others down.
 		d.need(d.routed)
-		d.probes = probesOf(a, d.routed)
+		d.probes = d.probesOf(routes)
 	}
 	// In an update, Await has the ports that the replaced task served. The new task must serve them, too.
 	await := a.Task.Await
@@ -119,10 +132,9 @@ func exposedOf(a *object.Assignment, inImage network.PortSet, published []Served
 }
 
 // probesOf returns one request for each routed port that has no check, as a visitor of its first route would send it.
-func probesOf(a *object.Assignment, routed []ServedPort) (probes []object.Check) {
-	routes, _ := httpspec.Parse(a.Revision.Service.Labels) // wrong labels give no routes
-	for _, p := range routed {
-		isChecked := slices.ContainsFunc(a.Revision.Checks, func(c object.Check) bool { return c.Port == p.Number })
+func (d *demands) probesOf(routes []httpspec.Route) (probes []object.Check) {
+	for _, p := range d.routed {
+		isChecked := slices.ContainsFunc(d.checks, func(c object.Check) bool { return c.Port == p.Number })
 		i := slices.IndexFunc(routes, func(r httpspec.Route) bool { return r.Port == p.Number && !r.Unjudged })
 		if isChecked || i < 0 {
 			continue
@@ -132,6 +144,7 @@ func probesOf(a *object.Assignment, routed []ServedPort) (probes []object.Check)
 		if r.Strip {
 			probe.Path = "/"
 		}
+		probe.Path = cmp.Or(r.Check, probe.Path) // only a trial gets here with a check
 		probes = append(probes, probe)
 	}
 	return probes

@@ -6,8 +6,10 @@ import (
 
 	"github.com/moby/moby/api/types/container"
 
+	"skep/exec/containers/execs"
 	"skep/store/labelspec"
 	"skep/store/object"
+	"skep/store/object/ready"
 )
 
 // In Swarm, an unhealthy task is stopped and replaced. Under Compose the container keeps running, and a service can ask
@@ -48,4 +50,25 @@ func (c *Controller) reportHealth(ctx context.Context, state container.HealthSta
 	c.heard.health = health
 	c.heard.trouble = problem
 	return c.heard.news()
+}
+
+// awaitsMigration ends the error of a task for which [Controller.isExcused] holds.
+const awaitsMigration = "has not passed its health check" + object.MayMigrate
+
+// isExcused reports whether a task that has never been healthy gets more time. Most health checks have no start_period,
+// and would end a long migration in the entrypoint. A server that has yet to open a port therefore gets the time that it
+// would have without a check, and its retries count from then.
+func (c *Controller) isExcused(ctx context.Context, config *container.Config) bool {
+	d, check := c.demands(config), config.Healthcheck
+	isServer := len(d.ports) > 0 || d.exposesAny
+	if check.StartPeriod > 0 || !isServer {
+		return false
+	}
+	if pid, open, err := c.sockets(ctx); err == nil && time.Since(c.heard.healthSince) < ready.DefaultLimit {
+		c.heard.hasConnected = c.heard.hasConnected || hasConnection(pid)
+		if d.mayMigrate(open, c.heard.hasConnected) {
+			c.heard.migratedAt = time.Now()
+		}
+	}
+	return time.Since(c.heard.migratedAt) < execs.HealthPatience(check)
 }

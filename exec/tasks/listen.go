@@ -48,6 +48,9 @@ type hearing struct {
 	lacks string
 	// hasConnected is set once the starting container has been seen with a connection.
 	hasConnected bool
+	// healthSince is when it first waited for the health check, and migratedAt when [Controller.isExcused] last saw
+	// what may be a migration.
+	healthSince, migratedAt time.Time
 	// clientPorts has the client's port of each connection that [hearing.lacksAccept] has made, by the container's port.
 	clientPorts map[uint16]uint16
 	// serving is what the task's status says of its ports.
@@ -123,7 +126,7 @@ func (c *Controller) awaitServing(ctx context.Context, config *container.Config)
 			}
 			switch {
 			case lacks == "":
-				c.heard.probe.recheckUntil = time.Now().Add(ready.DefaultMonitor)
+				c.heard.probe.runsSince = time.Now()
 				return c.announce(&d, open, response)
 			case isLate && lacks != c.heard.lacks && !c.heard.probe.hasJustBegun():
 				c.heard.lacks = lacks
@@ -249,13 +252,21 @@ func (c *Controller) watchPorts(ctx context.Context, config *container.Config) (
 	isYoung := age < ready.DefaultLimit
 	d := c.demands(config)
 	response := c.heard.served.Response
-	if isYoung {
+	if len(d.checks) > 0 && !d.healthy { // it has passed them, and they now show whether it keeps working
+		d.probes = append(d.probes, d.checks...)
+		c.heard.probe.response = cmp.Or(c.heard.probe.response, object.RespondsWell)
+	}
+	// An error must not stay in the status after its cause, such as the outage of a database, is over.
+	hasRelapsed := c.heard.probe.hasServed && response > object.RespondsWell
+	if isYoung || hasRelapsed {
 		response = c.heard.probe.next(ctx, ServingContainer{PID: pid, Within: c.x.Within}, &d, open)
 	}
 	if news = c.announce(&d, open, response); news != nil {
 		return nil, news
 	}
 	switch {
+	case hasRelapsed:
+		return time.After(min(watchFirst+age/20, errorInterval)), nil
 	case c.heard.serving.LacksPorts(), isYoung && response != object.NotAsked && !c.heard.probe.isDone():
 		return time.After(min(watchFirst+age/20, watchLast)), nil
 	case isYoung:

@@ -18,9 +18,13 @@ import (
 // clientPoll is how often we check whether the client of a run has attached.
 const clientPoll = 10 * time.Millisecond
 
+func hasClient(rev *object.Revision) bool {
+	return labelspec.IsRun(rev.Service) && !labelspec.IsTrial(rev.Service)
+}
+
 // adaptToRun makes the container of "skep stack run" like one of "docker run -i".
 func adaptToRun(rev *object.Revision, req container.CreateRequest) {
-	if labelspec.IsRun(rev.Service) {
+	if hasClient(rev) {
 		req.StdinOnce = true
 		req.HostConfig.ConsoleSize = labelspec.SizeOf(rev.Service)
 	}
@@ -29,7 +33,7 @@ func adaptToRun(rev *object.Revision, req container.CreateRequest) {
 // awaitClient holds the start of a run's container until a client is attached, so that no output is
 // lost. If none comes, the leader removes the run.
 func (c *Controller) awaitClient(ctx context.Context) error {
-	for labelspec.IsRun(c.a.Revision.Service) && !c.x.IsAwaited(c.name) {
+	for hasClient(c.a.Revision) && !c.x.IsAwaited(c.name) {
 		if err := pace.Pause(ctx, clientPoll); err != nil {
 			return err
 		}

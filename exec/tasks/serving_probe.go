@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"skep/store/object"
+	"skep/store/object/ready"
 )
 
 // An open port does not show that a program serves: gunicorn's master opens it before any worker has loaded the
@@ -16,8 +17,12 @@ import (
 // stallTime is how much longer than usual a request may wait, before a task that has responded counts as silent again.
 const stallTime = 2 * time.Second
 
+// errorInterval is the time between requests to a container that has responded well, and no longer does. The leader may
+// roll its release back for that, so it must soon hear of a recovery.
+const errorInterval = 5 * time.Second
+
 // prober asks a container until it responds well, and a new one for a while after that. Some programs respond once and
-// then hang, as when a placeholder hands the port over.
+// then hang, as when a placeholder hands the port over. Others fail after minutes, while the leader watches their release.
 type prober struct {
 	// response is the result of the last round of requests, and took how long that round has lasted.
 	response object.Response
@@ -30,8 +35,10 @@ type prober struct {
 	notBefore time.Time
 	// firstAsked is when the first round began.
 	firstAsked time.Time
-	// recheckUntil is when a good response becomes final.
-	recheckUntil time.Time
+	// runsSince is when the task began to count as running. A good response is final [ready.DefaultLimit] later.
+	runsSince time.Time
+	// hasServed is set once it has responded well.
+	hasServed bool
 }
 
 type probeResult struct {
@@ -41,7 +48,7 @@ type probeResult struct {
 
 // isDone reports whether no further request will be sent.
 func (p *prober) isDone() bool {
-	isFinal := p.response == object.RespondsWell && p.result == nil && !time.Now().Before(p.recheckUntil)
+	isFinal := p.response == object.RespondsWell && p.result == nil && time.Since(p.runsSince) >= ready.DefaultLimit
 	return isFinal || p.response == object.NotAsked
 }
 
@@ -62,7 +69,9 @@ func (p *prober) next(ctx context.Context, box ServingContainer, d *demands, ope
 	if len(probes) == 0 {
 		return object.NotAsked
 	}
-	hasStalled := p.response == object.RespondsWell && p.result != nil && time.Since(p.began) > stallTime+2*p.took
+	// Later on, a slow response is more likely to come from load.
+	isNew := p.began.Sub(p.runsSince) < ready.DefaultMonitor
+	hasStalled := isNew && p.response == object.RespondsWell && p.result != nil && time.Since(p.began) > stallTime+2*p.took
 	if p.response == object.NotAsked || hasStalled {
 		p.response = object.RespondsNot
 	}
@@ -94,7 +103,7 @@ func (p *prober) begin(ctx context.Context, box ServingContainer, d *demands, pr
 // record ends a round. The pauses between rounds grow, because each error may be logged or raise an alert.
 func (p *prober) record(result probeResult) {
 	// The first good round may have waited while the program was loading, so its duration says nothing.
-	if !p.recheckUntil.IsZero() {
+	if !p.runsSince.IsZero() {
 		p.took = result.took
 	}
 	p.response = result.response
@@ -102,6 +111,9 @@ func (p *prober) record(result probeResult) {
 	var pause time.Duration
 	switch {
 	case p.response == object.RespondsWell: // the watch of the running task sets the pace
+		p.hasServed = true
+	case p.hasServed:
+		pause = time.Second
 	case p.response.IsError() && p.response != object.RespondsUnavailable: // a program that warms up should get its visitors soon
 		p.rounds++
 		pause = time.Duration(p.rounds) * checkInterval

@@ -127,6 +127,9 @@ const (
 	// RunSize is the terminal size of the one-off command.
 	// See: docs/services.md#run-one-command
 	RunSize = "skep.run.size"
+	// RunTrial marks a task of a service's old version, which the leader tries before a rollback. It has the service's routes.
+	// See: docs/deploy.md#after-the-deploy
+	RunTrial = "skep.run.trial"
 )
 
 // The options of a service on a network.

@@ -1,6 +1,7 @@
 package labelspec
 
 import (
+	"encoding/json"
 	"fmt"
 	"strings"
 	"time"
@@ -22,6 +23,28 @@ const RunLease = time.Minute
 // user.
 func IsRun(a swarm.Annotations) bool {
 	return strings.HasPrefix(a.Name, RunPrefix) && a.Labels[Run] != ""
+}
+
+// IsTrial reports whether a service is a run that has no client, and only shows whether a spec works.
+func IsTrial(a swarm.Annotations) bool { return IsRun(a) && a.Labels[RunTrial] != "" }
+
+// FormatTrial returns the value of [RunTrial] for a service's labels. The labels of its routes cannot be the trial's
+// own, because visitors would then reach it.
+func FormatTrial(labels map[string]string) string {
+	routes := map[string]string{}
+	for name, value := range labels {
+		if strings.HasPrefix(name, HTTPPrefix) {
+			routes[name] = value
+		}
+	}
+	text, _ := json.Marshal(routes) // strings cannot fail
+	return string(text)
+}
+
+// TrialRoutes returns the labels that [FormatTrial] has kept.
+func TrialRoutes(a swarm.Annotations) (labels map[string]string) {
+	_ = json.Unmarshal([]byte(a.Labels[RunTrial]), &labels) // a wrong label gives no routes
+	return labels
 }
 
 // FormatSize returns the value of [RunSize] for a height and a width.

@@ -63,7 +63,7 @@ type Response int
 
 // The values of Response, from the best to the worst. They are stored.
 const (
-	// NotAsked means that the task has no route, or that a check of the user's decides.
+	// NotAsked means that the task has no route, or that its health check decides.
 	NotAsked Response = iota
 	// RespondsWell is any status below 500.
 	RespondsWell

@@ -82,3 +82,8 @@ func (l *HealthOutput) String() string { return l.buf.String() }
 
 // HealthTimeout returns how long a check may take.
 func HealthTimeout(h *container.HealthConfig) time.Duration { return cmp.Or(h.Timeout, healthTimeout) }
+
+// HealthPatience returns the longest time that the checks of a container can fail before it is unhealthy.
+func HealthPatience(h *container.HealthConfig) time.Duration {
+	return time.Duration(cmp.Or(h.Retries, healthRetries))*cmp.Or(h.Interval, healthInterval) + HealthTimeout(h)
+}
