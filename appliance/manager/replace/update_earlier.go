@@ -54,7 +54,7 @@ func (p *progress) addRetried(svc *object.Service, t *object.Task, isHeldBack bo
 	monitor := UpdateConfig(svc).Monitor
 	// If the task is still starting, at is its deadline. Otherwise at becomes the end of its monitor period,
 	// or stays zero if the task is held back or waits for a node.
-	at, ran := done(t, startTimeout(svc))
+	at, ran := done(t, startTimeout(svc, t))
 	if ran && !at.IsZero() {
 		at = at.Add(monitor)
 	}

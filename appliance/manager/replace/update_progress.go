@@ -119,7 +119,7 @@ func (p *progress) addChanged(svc *object.Service, t *object.Task, held time.Dur
 	cfg := UpdateConfig(svc)
 	p.changed++
 	// If ok is set, at is when the task began to run or ended. Otherwise at is the deadline for its start.
-	at, ok := done(t, startTimeout(svc))
+	at, ok := done(t, startTimeout(svc, t))
 	if held > 0 {
 		at, ok = at.Add(held), false // until it is ready or has failed, it counts as still starting
 	}
@@ -186,7 +186,10 @@ func done(t *object.Task, stuck time.Duration) (at time.Time, ok bool) {
 }
 
 // startTimeout returns how long a task of the service may stay in one state before it runs.
-func startTimeout(svc *object.Service) time.Duration {
+func startTimeout(svc *object.Service, t *object.Task) time.Duration {
+	if t.Reason == object.ReasonNotServing && Judged(svc) { // its site may be down meanwhile
+		return ready.Limit(&svc.Spec)
+	}
 	if c := svc.Spec.TaskTemplate.ContainerSpec; c != nil && c.Healthcheck != nil {
 		h := c.Healthcheck
 		return stuck + h.StartPeriod + time.Duration(max(1, h.Retries))*(h.Interval+h.Timeout)

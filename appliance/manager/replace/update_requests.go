@@ -22,13 +22,15 @@ import (
 // that wait, a bad image could have replaced all tasks before its first answers are counted.
 const verdictTime = 5 * time.Second
 
-// Judged reports whether a service is in an update that is judged by its requests. A rollback is
-// not: there is nothing better to go back to.
+// Judged reports whether a service is in an update that is judged by its requests. So is a rollback that somebody
+// has asked for: the old version may no longer work, for example with the database's new password.
 func Judged(svc *object.Service) bool {
-	if u := svc.UpdateStatus; u == nil || u.State != swarm.UpdateStateUpdating {
-		return false
-	}
-	return hasJudgedRoutes(svc)
+	return UpdateActive(svc.UpdateStatus) && !undoesFailedUpdate(svc) && hasJudgedRoutes(svc)
+}
+
+// undoesFailedUpdate reports whether a service is in an automatic rollback, which has nothing better to return to.
+func undoesFailedUpdate(svc *object.Service) bool {
+	return rollingBack(svc.UpdateStatus) && svc.PreviousSpec == nil
 }
 
 func hasJudgedRoutes(svc *object.Service) bool {
@@ -69,7 +71,7 @@ func heldBack(svc *object.Service, t *object.Task, hasReadyOld bool) time.Durati
 			return ready.Limit(&svc.Spec)
 		}
 	case Judged(svc):
-		return startTimeout(svc)
+		return startTimeout(svc, t)
 	}
 	return 0
 }
@@ -90,7 +92,7 @@ func OnTrial(svc *object.Service, t *object.Task, hasReadyOld bool, now time.Tim
 	if UpdateActive(svc.UpdateStatus) && heldBack(svc, t, hasReadyOld) > 0 {
 		return true, until
 	}
-	if rollingBack(svc.UpdateStatus) || !hasJudgedRoutes(svc) {
+	if undoesFailedUpdate(svc) || !hasJudgedRoutes(svc) {
 		return false, until
 	}
 	if t.Reason.InDoubt() || t.Reason == object.ReasonFailsRequests {

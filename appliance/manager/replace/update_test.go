@@ -318,3 +318,15 @@ func TestPlan_KeepsAHealthyTaskBesideAnUnhealthyOne(t *testing.T) {
 		}
 	}
 }
+
+func TestJudged_ARollbackOnlyIfSomebodyAskedForIt(t *testing.T) {
+	svc := &object.Service{}
+	svc.Spec.Labels = map[string]string{"skep.http.host": "shop.test", "skep.http.port": "80"}
+	svc.UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStateRollbackStarted, StartedAt: &updateStart}
+	if replace.Judged(svc) {
+		t.Error("an automatic rollback is judged")
+	}
+	if svc.PreviousSpec = new(svc.Spec); !replace.Judged(svc) {
+		t.Error("a user's rollback is not judged")
+	}
+}
