@@ -131,7 +131,9 @@ type Release struct {
 	// Lost says why a rollback cannot return to the release. It is set only if the request has the parameter images.
 	Lost string `json:",omitempty"`
 	// Recorded is set if the services were changed through Docker's API.
-	Recorded      bool `json:",omitzero"`
+	Recorded bool `json:",omitzero"`
+	// Serves is set if it is still deploying, but all its new tasks serve.
+	Serves        bool `json:",omitzero"`
 	Atomic, Begun bool
 	Outcome       object.Outcome
 	Error         string    `json:",omitempty"`
@@ -148,6 +150,8 @@ type ReleaseService struct {
 	Fails   bool   `json:",omitzero"`
 	Task    string `json:",omitempty"`
 	Routine bool   `json:",omitzero"`
+	// Waits is set if the release is deploying, and is waiting for this service.
+	Waits bool `json:",omitzero"`
 }
 
 // History is the reply to GET /skep/stacks/{name}/releases.
@@ -158,6 +162,8 @@ type History struct {
 	Version uint64
 	// Previous is the release that a rollback returns to by default, or 0.
 	Previous uint64
+	// RolledBack is the failed release that the last one has undone automatically, or 0.
+	RolledBack uint64 `json:",omitzero"`
 	// Since has the services that were created, updated or removed in another way since the last release.
 	Since []StackStep `json:",omitempty"`
 	// NotStored says why the swarm stores no releases.

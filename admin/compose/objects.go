@@ -81,7 +81,7 @@ func (r *objectsReader) load(adapt func(*Project) error) (*types.Config, error) 
 		return nil, err
 	}
 	r.inline = p.Inline
-	r.out.Warnings = p.Warnings.OnceLast()
+	r.out.Warnings = p.Warnings.OnceFirst()
 	r.out.Unset = p.Unset
 	r.out.KeepImages = slices.Concat(r.req.KeepImages, p.KeepImages)
 	r.out.PullImages = slices.Concat(r.req.PullImages, p.PullImages)

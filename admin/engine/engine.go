@@ -21,6 +21,7 @@ import (
 	"skep/admin/engine/imageapi"
 	"skep/admin/engine/networkapi"
 	"skep/admin/engine/remote"
+	"skep/admin/engine/runapi"
 	"skep/admin/engine/skepapi"
 	"skep/admin/engine/swarmapi"
 	"skep/admin/engine/swarmcheck"
@@ -138,6 +139,8 @@ type API struct {
 	Nodes  *remote.Client
 	// Services takes changes of services through the pipeline.
 	Services *swarmapi.API
+	// Runs starts single containers with the settings of a service.
+	Runs *runapi.API
 	// SwarmVolumes and Folders also answer for Docker's routes of volumes, so they exist without their feature.
 	SwarmVolumes *volumeapi.API
 	Folders      *volumeapi.FolderAPI
@@ -189,7 +192,7 @@ func (a *API) Routes() []admin.Route {
 		p.networks.Routes(),
 		a.Services.Routes(),
 		swarmadmin.Routes(a.Router, a.Services.Cluster),
-		p.runs.Routes(),
+		a.Runs.Routes(),
 		p.own.Routes(),
 		p.machines.Routes(),
 		p.monitor.Routes(),
@@ -205,7 +208,7 @@ func (a *API) PeerRoutes() []admin.Route {
 	p := &a.parts
 	return slices.Concat(
 		p.containers.PeerRoutes(p.gate),
-		p.runs.PeerRoutes(p.gate),
+		a.Runs.PeerRoutes(p.gate),
 		p.networks.PeerRoutes(),
 		p.monitor.PeerRoutes(),
 		a.Services.PeerRoutes(),

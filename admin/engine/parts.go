@@ -30,7 +30,6 @@ type parts struct {
 	images     *imageapi.API
 	buildkit   *buildkitapi.API
 	networks   *networkapi.API
-	runs       *runapi.API
 	own        *skepapi.API
 	machines   *skepapi.MachineAPI
 	monitor    *skepapi.MonitorAPI
@@ -90,7 +89,7 @@ func (a *API) addSwarm(c *Config) {
 		ResolveImage: c.resolveImage, TaggedAt: c.TaggedAt, DeclaredVolumes: c.DeclaredVolumes, ExposedPorts: c.ExposedPorts,
 		Volatile: c.Volatile, DockerPaths: c.DockerPaths, FacesInternet: c.FacesInternet,
 	}
-	a.parts.runs = &runapi.API{Router: a.Router, State: a.State, Services: a.Services, Guard: a.parts.guard, Nodes: a.Nodes, Containers: c.Containers}
+	a.Runs = &runapi.API{Router: a.Router, State: a.State, Services: a.Services, Guard: a.parts.guard, Nodes: a.Nodes, Containers: c.Containers}
 }
 
 func (c *Config) resolveImage(ctx context.Context, ref string, auth *registry.AuthConfig) (imagetag.Resolution, error) {

@@ -107,6 +107,8 @@ const (
 	ReplicasOnOneNode  Kind = "replicas-on-one-node"
 	ReleaseIncomplete  Kind = "release-incomplete"
 	ReleaseFailed      Kind = "release-failed"
+	RolledBack         Kind = "rolled-back"
+	UpdateRolledBack   Kind = "update-rolled-back"
 	UpdatePaused       Kind = "update-paused"
 	TasksWait          Kind = "tasks-wait"
 	PreDeployFailed    Kind = "pre-deploy-failed"

@@ -46,6 +46,16 @@ var serviceGroups = []group{
 			Meaning:  "The stack's last [release](deploy.md) has failed, and a service is not at that release's version or is not running. The problem clears after a rollback or another deploy, or when the service recovers.",
 		},
 		{
+			Kind: RolledBack, Severity: Warning, Subject: OfStack,
+			Sentence: "stack {}: release %d has failed, and was rolled back",
+			Meaning:  "The swarm has [rolled a release back](deploy.md#wait-for-the-result), so the stack runs older code than was deployed. The problem clears with the next release, or after a day.",
+		},
+		{
+			Kind: UpdateRolledBack, Severity: Warning, Subject: OfService,
+			Sentence: "service {}: its update has failed, and was rolled back",
+			Meaning:  "The swarm has [rolled an update back](services.md#rolling-updates), so the service runs its previous version. The problem clears with the next update, or after a day.",
+		},
+		{
 			Kind: ReleaseIncomplete, Severity: Info, Subject: OfStack,
 			Sentence: "stack {}: release %d is incomplete",
 			Meaning:  "The stack's last [release](deploy.md) did not deploy the changes in a directory, or uses an image that could not be checked against its registry. The problem clears after a complete deploy.",

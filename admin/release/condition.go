@@ -68,6 +68,20 @@ type serviceStatus struct {
 	isDelayed bool
 	// completed is set if the service's tasks have done their work and ended.
 	completed bool
+	// mustResume is set if its update is paused although its tasks run by now.
+	mustResume bool
+}
+
+// errorLimit is how long a task may respond with errors that no start explains, such as status 500.
+const errorLimit = time.Minute
+
+// limit returns how long the service may be in the condition notServing.
+func (s serviceStatus) limit(step *object.ReleaseStep) time.Duration {
+	limit := ready.Limit(step.Spec)
+	if s.response == object.RespondsWithError && limit == ready.DefaultLimit {
+		return errorLimit
+	}
+	return limit
 }
 
 // failureStatus returns a status whose text is state, followed by the error of the first failed task if there is one.
@@ -112,7 +126,13 @@ func (s State) statusOf(r *object.Release, step *object.ReleaseStep) serviceStat
 	// the service, and all tasks run its spec by now.
 	pauseIsObsolete := step.Action == object.StepKeep && status.condition == settled
 	if rollout.Paused(live.UpdateStatus) && !pauseIsObsolete {
-		return failureStatus(failed, "its update is paused", whyUpdateFailed(t))
+		// A data store may exit once while it upgrades its files. It cannot go back anyway, so its restarts decide.
+		hasOldTask := slices.ContainsFunc(t.running, func(t Task) bool { return !t.UpToDate })
+		isUpgrade := slices.Contains(s.DataStores, step.Name) && !r.IsRollback()
+		if mayRecover := isUpgrade && len(t.crashed) > 0 && !hasOldTask; !mayRecover {
+			return failureStatus(failed, "its update is paused", whyUpdateFailed(t))
+		}
+		status.mustResume = status.condition == settled
 	}
 	status.monitored = updateState(live) == swarm.UpdateStateUpdating || updateState(live) == swarm.UpdateStateRollbackStarted
 	status.jobRunning = status.condition == starting && s.Migrates(live)
@@ -237,11 +257,13 @@ func (s State) statusFromTasks(live *swarm.Service, t taskGroups, mustListen boo
 	isStarting := len(t.pending) > 0 || hasOldTasks || len(readiness[ready.Unproven]) > 0
 	jobRunning := live.JobStatus != nil && len(current) > 0
 	unfinished := lacksTasks || jobRunning
+	// The old tasks may have crashed while their database was being updated.
+	crashed := slices.DeleteFunc(slices.Clone(t.crashed), func(t Task) bool { return !t.UpToDate && !t.PreDeploy })
 	switch {
 	case lostSlot && t.unreplaced[0].isNeverRestarted():
 		return failureStatus(failed, "failed", t.unreplaced)
-	case len(t.crashed) >= crashLimit && (unfinished || len(readiness[ready.NotServing]) > 0):
-		return failureStatus(failing, "keeps failing", t.crashed)
+	case len(crashed) >= crashLimit && (unfinished || len(readiness[ready.NotServing]) > 0):
+		return failureStatus(failing, "keeps failing", crashed)
 	case lostSlot:
 		// This is not final, because the swarm may be about to replace the task.
 		return failureStatus(failing, "failed", t.unreplaced)
@@ -256,9 +278,27 @@ func (s State) statusFromTasks(live *swarm.Service, t taskGroups, mustListen boo
 	case len(delayed) > 0:
 		return serviceStatus{condition: starting, state: "pending: " + delayed[0].Status.Err, isDelayed: true}
 	case isStarting || unfinished:
-		return serviceStatus{condition: starting, state: count}
+		return serviceStatus{condition: starting, state: count + awaited(t.pending, len(readiness[ready.Unproven]) > 0, jobRunning)}
 	case len(current) == 0 && len(t.completed) > 0:
 		return serviceStatus{state: "completed", completed: true}
 	}
 	return serviceStatus{state: count}
+}
+
+// awaited returns what a starting service is doing, as the end of its state.
+func awaited(pending []Task, isUnproven, isRunningJob bool) string {
+	isIn := func(state swarm.TaskState) bool {
+		return slices.ContainsFunc(pending, func(t Task) bool { return t.Status.State == state })
+	}
+	switch {
+	case isRunningJob:
+		return ", waiting for the job to finish"
+	case isIn(swarm.TaskStatePreparing):
+		return ", waiting for its image and volumes"
+	case isIn(swarm.TaskStateStarting):
+		return ", waiting for its ports or its health check"
+	case isUnproven:
+		return ", checking its responses"
+	}
+	return ""
 }

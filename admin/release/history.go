@@ -306,3 +306,19 @@ func View(r *object.Release) api.Release {
 	}
 	return view
 }
+
+// AddWaits adds to the view of a stack's last release what that is waiting for now.
+func AddWaits(view *api.Release, r *object.Release, now State) {
+	if r.Outcome != object.Deploying {
+		return
+	}
+	view.Serves = r.Error == "" // or else a rollback is being reverted
+	for i := range view.Services {
+		s := &view.Services[i]
+		step := r.Step(s.Name)
+		isJudged := step.Spec != nil && !step.Bystander
+		isWaiting := step.Unsent() || isJudged && now.statusOf(r, step).condition != settled
+		s.Waits = isWaiting && s.State != ""
+		view.Serves = view.Serves && !isWaiting
+	}
+}

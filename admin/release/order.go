@@ -84,7 +84,25 @@ func (s State) blockerOf(r *object.Release, step *object.ReleaseStep, statuses m
 		}
 	}
 	mustRun := step.Action == object.StepUpdate && !r.AtOnce
-	return cmp.Or(unreadyDependency(r, step.Spec, mustRun, statuses, due), s.migrationInFolder(r, step))
+	blocker := cmp.Or(unreadyDependency(r, step.Spec, mustRun, statuses, due), s.migrationInFolder(r, step))
+	if blocker == "" && mustRun && !slices.Contains(s.DataStores, step.Name) {
+		return s.unreadyDataStore(r)
+	}
+	return blocker
+}
+
+// unreadyDataStore returns a data store that a release has yet to update and start, or "". A new task that crashes
+// because its database is restarting would fail the release, and many files lack depends_on.
+func (s State) unreadyDataStore(r *object.Release) string {
+	for _, name := range s.DataStores {
+		step := r.Step(name)
+		// One with dependencies of its own may be waiting for the caller's step.
+		isFirst := step != nil && step.Action == object.StepUpdate && len(waitsFor(r.Stack, step.Spec)) == 0
+		if isFirst && (step.Unsent() || s.statusOf(r, step).condition != settled) {
+			return name
+		}
+	}
+	return ""
 }
 
 // unreadyDependency returns the first dependency of a spec that is not ready, or "". A dependency is ready once its

@@ -100,15 +100,15 @@ func TestPlan_GivesANewSiteSafeUpdates(t *testing.T) {
 	}{
 		"a site":            {options: []option{route}, want: "start-first rollback start-first", isSaid: true},
 		"no route":          {want: "stop-first pause stop-first"},
-		"a writable mount":  {options: []option{route, mounts(data)}, want: "stop-first pause stop-first"},
+		"a writable mount":  {options: []option{route, mounts(data)}, want: "stop-first rollback stop-first"},
 		"a read-only mount": {options: []option{route, mounts(mount.Mount{Type: mount.TypeVolume, ReadOnly: true})}, want: "start-first rollback start-first", isSaid: true},
-		"a port of the host": {want: "stop-first pause stop-first", options: []option{route, func(s *swarm.ServiceSpec) {
+		"a port of the host": {want: "stop-first rollback stop-first", options: []option{route, func(s *swarm.ServiceSpec) {
 			s.EndpointSpec = &swarm.EndpointSpec{Ports: []swarm.PortConfig{{PublishMode: swarm.PortConfigPublishModeHost}}}
 		}}},
 		"the file's own order": {want: "stop-first rollback stop-first", isSaid: true, options: []option{route, func(s *swarm.ServiceSpec) {
 			s.UpdateConfig = &swarm.UpdateConfig{Order: swarm.UpdateOrderStopFirst}
 		}}},
-		"a site that runs without": {running: []swarm.ServiceSpec{specOf("web", "1", route)}, options: []option{route}, want: "stop-first pause stop-first"},
+		"a site that runs without": {running: []swarm.ServiceSpec{specOf("web", "1", route)}, options: []option{route}, want: "stop-first rollback stop-first"},
 		"a site that has them":     {running: []swarm.ServiceSpec{safe}, options: []option{route}, want: "start-first rollback start-first"},
 		"a file that drops start-first": {
 			running: []swarm.ServiceSpec{*plan(nil, State{}, specOf("web", "1", route, func(s *swarm.ServiceSpec) {
@@ -116,10 +116,10 @@ func TestPlan_GivesANewSiteSafeUpdates(t *testing.T) {
 			})).Release.Steps[0].Spec},
 			options: []option{route}, want: "start-first rollback start-first",
 		},
-		"no room for two": {want: "stop-first pause stop-first", options: []option{route, func(s *swarm.ServiceSpec) {
+		"no room for two": {want: "stop-first rollback stop-first", options: []option{route, func(s *swarm.ServiceSpec) {
 			s.TaskTemplate.Resources = &swarm.ResourceRequirements{Reservations: &swarm.Resources{MemoryBytes: 600}}
 		}}},
-		"a site that gets a mount": {running: []swarm.ServiceSpec{safe}, options: []option{route, mounts(data)}, want: "stop-first pause stop-first"},
+		"a site that gets a mount": {running: []swarm.ServiceSpec{safe}, options: []option{route, mounts(data)}, want: "stop-first rollback stop-first"},
 	} {
 		p := plan(nil, stateOf(tt.running...), specOf("web", "2", tt.options...))
 		spec := object.WithDefaults(*p.Release.Steps[0].Spec)

@@ -9,7 +9,7 @@ import (
 	"skep/store/object"
 )
 
-// The outcome of a release is decided within seconds of its tasks starting. But a service may crash a minute later, or
+// The outcome of a release is decided within minutes of its tasks starting. But a service may crash later, or
 // recover after its release has failed. Only a good release may become the target of a rollback, so the last release is
 // checked again when the next one is stored. This file has that second check.
 
@@ -26,7 +26,7 @@ const (
 // because no runner looks at last after that.
 func Finalized(last *object.Release, now State, at time.Time) *object.Release {
 	r := object.Copy(last)
-	r.Atomic = false // only the last release of a stack is rolled back automatically
+	r.Atomic = r.Atomic && r.Outcome == object.Failed // see [RolledBack]
 	switch r.Outcome {
 	case object.Deploying:
 		r.Begun = true
@@ -132,6 +132,19 @@ func Lingers(last *object.Release, now State) bool {
 	}
 	return !allSent(last) || slices.ContainsFunc(decidingSteps(last), func(step *object.ReleaseStep) bool {
 		exists := now.Service(step.Name) != nil
-		return step.Fails && exists && !now.runsAsPlanned(last, *step)
+		return step.Fails && exists && (!now.runsAsPlanned(last, *step) || now.crashLoop(step, time.Time{}, time.Now()).exists())
 	})
+}
+
+// RolledBack returns the failed release that the last one of a history has undone by itself, or nil.
+func RolledBack(history []*object.Release) *object.Release {
+	if len(history) < 2 {
+		return nil
+	}
+	// A record of the stack as it was found may stand between the two.
+	last, earlier := history[len(history)-1], history[:len(history)-1]
+	if failed := LastOfFile(earlier); last.IsRollback() && !last.IsRecorded() && failed.Atomic && failed.Outcome == object.Failed {
+		return failed
+	}
+	return nil
 }

@@ -11,7 +11,6 @@ import (
 	"github.com/containerd/errdefs"
 
 	"skep/store/object"
-	"skep/store/object/ready"
 	"skep/store/pace"
 )
 
@@ -105,6 +104,11 @@ func (cur *run) poll(ctx context.Context) (hasSent bool, _ error) {
 	cur.failingSince = time.Time{}
 	r.Begun = true
 	recordStatuses(r, statuses)
+	for name, status := range statuses {
+		if status.mustResume {
+			_ = cur.Send(ctx, r.Step(name), state) // the next poll repeats that, and a pause that stays harms no task
+		}
+	}
 	needsVerdict := !cur.Detach || !allSent(r)
 	outcome := cur.verdict.outcome(r, statuses, time.Now())
 	if outcome == object.Deploying || !needsVerdict {
@@ -188,13 +192,13 @@ func recordStatuses(r *object.Release, statuses map[string]serviceStatus) {
 			// Many healthy applications take a while to respond, so this is not worded as an error. If the service
 			// never responds, [finish] reports that.
 			step.State = fmt.Sprintf("is starting, and does not respond yet: %s. It has up to %s (deploy.update_config.monitor changes that)",
-				status.notServingReason, minutesOrSeconds(ready.Limit(step.Spec)))
+				status.notServingReason, minutesOrSeconds(status.limit(step)))
 		}
 	}
 }
 
 func minutesOrSeconds(d time.Duration) string {
-	if d%time.Minute == 0 {
+	if d > time.Minute && d%time.Minute == 0 {
 		return fmt.Sprintf("%.0f minutes", d.Minutes())
 	}
 	return fmt.Sprintf("%.0f seconds", d.Seconds())
@@ -210,7 +214,6 @@ func finish(r *object.Release, outcome object.Outcome, statuses map[string]servi
 	r.Outcome = outcome
 	r.Begun = true
 	r.Ended = time.Now()
-	r.Atomic = r.Atomic && outcome == object.Failed // the leader rolls back a release that keeps this flag
 	// A service that waits is blamed only if no other is in a worse condition.
 	onlyWait := !slices.ContainsFunc(decidingSteps(r), func(step *object.ReleaseStep) bool { return statuses[step.Name].condition > waiting })
 	for i := range r.Steps {

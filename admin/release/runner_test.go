@@ -360,3 +360,75 @@ func TestRule11_AFirstReleaseOfServerErrorsFails(t *testing.T) {
 		})
 	}
 }
+
+func TestRule15_OneCrashDoesNotFailTheUpgradeOfADataStore(t *testing.T) {
+	const upgrade = 20 * time.Second
+	synctest.Test(t, func(t *testing.T) {
+		specs := func(version string) []swarm.ServiceSpec {
+			return []swarm.ServiceSpec{specOf("app", version), specOf("db", "db:"+version)} // without depends_on
+		}
+		f := &fakeSwarm{State: stateOf(specs("1")...)}
+		f.DataStores = []string{"s_db"}
+		f.after = func(service string, since time.Duration) []string {
+			if service != "s_db" || len(f.sent) > 1 {
+				return nil
+			}
+			f.Service("s_db").UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStatePaused}
+			if since < upgrade {
+				return []string{"failed", "starting"}
+			}
+			return []string{"failed", "running"}
+		}
+		f.refuse = func(service string) (bool, error) {
+			f.Service(service).UpdateStatus = nil
+			return true, nil
+		}
+		runner := f.runner()
+		if err := runner.Run(t.Context(), plan(nil, f.State, specs("2")...).Release); err != nil {
+			t.Fatal(err)
+		}
+		waited := f.sentAt["s_app"].Sub(f.began)
+		if f.saved.Outcome != object.Succeeded || waited < upgrade || f.Service("s_db").UpdateStatus != nil {
+			t.Errorf("sent %q, the application after %v, and ended as %s: %s", f.sent, waited, f.saved.Outcome, f.saved.Error)
+		}
+	})
+}
+
+func TestRule11_AShorterMonitorCountsOnlyForAWatchedRelease(t *testing.T) {
+	short := func(s *swarm.ServiceSpec) { s.UpdateConfig = &swarm.UpdateConfig{Monitor: time.Second} }
+	for name, tt := range map[string]struct {
+		specs    []swarm.ServiceSpec
+		isAtomic bool
+		want     time.Duration
+	}{
+		"all services":   {[]swarm.ServiceSpec{specOf("a", "1", short), specOf("job", "1", job)}, true, time.Second},
+		"one of two":     {[]swarm.ServiceSpec{specOf("a", "1", short), specOf("b", "1")}, true, stableTime},
+		"--atomic=false": {[]swarm.ServiceSpec{specOf("a", "1", short)}, false, stableTime},
+	} {
+		r := plan(nil, State{}, tt.specs...).Release
+		r.Atomic = tt.isAtomic
+		if got := monitorOf(r); got != tt.want {
+			t.Errorf("%s: got %v, want %v", name, got, tt.want)
+		}
+	}
+}
+
+func TestRule11_AFirstReleaseOfErrorsFailsWithinAMinute(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := &fakeSwarm{State: stateOf()}
+		runner := f.runner()
+		look := runner.Look
+		runner.Look = func(ctx context.Context) (State, error) {
+			for i := range f.Tasks {
+				f.Tasks[i].Served.Response = object.RespondsWithError
+			}
+			return look(ctx)
+		}
+		if err := runner.Run(t.Context(), plan(nil, f.State, specOf("web", "1", withRoute)).Release); err != nil {
+			t.Fatal(err)
+		}
+		if took := time.Since(f.began); f.saved.Outcome != object.Failed || took > errorLimit+time.Second {
+			t.Errorf("it ended as %s after %v", f.saved.Outcome, took)
+		}
+	})
+}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
+	"time"
 
 	"github.com/moby/moby/api/types/swarm"
 
@@ -33,6 +34,9 @@ type State struct {
 	Mounts []object.MountDecision
 	// Rotated has the IDs of the secret versions that the services got from "secret update".
 	Rotated map[string]bool
+	// Writers has the names of the services that write to a volume or a directory, and DataStores those among them that
+	// are data stores, and that the last release updates. Only the leader fills them in.
+	Writers, DataStores []string
 }
 
 // Task is a task of one of the services.
@@ -46,6 +50,8 @@ type Task struct {
 	// neither.
 	Serving object.Serving
 	Served  object.Served
+	// RunningSince is when it began to count as running, or zero.
+	RunningSince time.Time
 }
 
 // Look reads the current state of a stack.

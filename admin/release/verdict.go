@@ -1,6 +1,7 @@
 package release
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"time"
@@ -79,10 +80,23 @@ func (v *verdict) outcome(r *object.Release, statuses map[string]serviceStatus, 
 		return object.Deploying
 	case isMonitored:
 		return object.Deploying // the swarm may still pause an update, or roll it back
-	case mustStayUp && now.Sub(v.lastUnsettled) < stableTime:
+	case mustStayUp && now.Sub(v.lastUnsettled) < monitorOf(r):
 		return object.Deploying // the tasks may yet crash
 	}
 	return object.Succeeded
+}
+
+// monitorOf returns how long the services of a release must have run. A shorter monitor period than [stableTime] counts
+// only if the leader keeps watching the release, and if all services that it changes have one.
+func monitorOf(r *object.Release) (longest time.Duration) {
+	for _, step := range decidingSteps(r) {
+		if u := step.Spec.UpdateConfig; r.Atomic && u != nil && u.Monitor > 0 {
+			longest = max(longest, min(u.Monitor, stableTime))
+		} else if !object.IsJob(step.Spec.Mode) {
+			return stableTime
+		}
+	}
+	return cmp.Or(longest, stableTime)
 }
 
 // hasFailed updates the timers for failures, and reports whether the release is stuck or a service has failed.
@@ -162,5 +176,5 @@ func (v *verdict) hasNotServedTooLong(step *object.ReleaseStep, status serviceSt
 	if _, seen := v.notServingSince[step.Name]; !seen {
 		v.notServingSince[step.Name] = now
 	}
-	return now.Sub(v.notServingSince[step.Name]) >= ready.Limit(step.Spec)
+	return now.Sub(v.notServingSince[step.Name]) >= status.limit(step)
 }

@@ -30,7 +30,7 @@ type Releases struct {
 // Extend implements [engine.Feature].
 func (r *Releases) Extend(a *engine.API) engine.Extension {
 	plans := &stackplan.API{Router: a.Router, State: a.State, Services: a.Services, Volumes: a.SwarmVolumes, ReadCompose: mounts.ReadObjects}
-	r.stacks = &stackapi.API{Router: a.Router, State: a.State, Services: a.Services, Plans: plans, Self: r.Self, Audit: r.Audit}
+	r.stacks = &stackapi.API{Router: a.Router, State: a.State, Services: a.Services, Plans: plans, Runs: a.Runs, Self: r.Self, Audit: r.Audit}
 	return engine.Extension{
 		Routes:   slices.Concat(plans.Routes(), r.stacks.Routes()),
 		Steps:    []pipeline.Step{stackapi.AddedMountsStep(), stackhistory.Step(), stackhistory.SweepStep(a.State)},

@@ -13,7 +13,7 @@ func ofDeploys() []metric {
 			value: "Deploy/replicas=3 s-edit", unit: "s", peer: peer, peerValue: peerValue, ratio: atMost(1.2), why: whyEdit,
 		},
 		{
-			name: "a deploy that changes nothing", method: "20 services with a volume each, with `--detach=false`; median of five",
+			name: "a deploy that changes nothing", method: "20 services with a volume each; median of five",
 			value: "Deploy/unchanged s-deploy", unit: "s", figure: atMost(1),
 		},
 	}

@@ -6,11 +6,17 @@ package datastore
 
 import (
 	"slices"
+	"strconv"
 	"strings"
 )
 
 // Is reports whether an image with the given EXPOSE entries, such as 5432/tcp, is a data store.
 func Is(exposed []string) bool { return slices.ContainsFunc(exposed, isStorePort) }
+
+// Listens reports whether a program that listens on the given TCP ports is a data store.
+func Listens(ports []uint16) bool {
+	return slices.ContainsFunc(ports, func(port uint16) bool { return isStorePort(strconv.Itoa(int(port))) })
+}
 
 func isStorePort(port string) bool {
 	switch strings.TrimSuffix(port, "/tcp") {

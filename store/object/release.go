@@ -56,7 +56,8 @@ type Release struct {
 	StopsJobs bool `cbor:",omitempty"`
 	// Retry is set if the release has failed before, so that tasks which run now must keep running for a while.
 	Retry bool
-	// Atomic is set while a failure is to be followed by a rollback.
+	// Atomic is set while a failure is to be followed by a rollback, which includes the time that the leader watches a
+	// release that has succeeded. It stays set if the leader has rolled the release back.
 	Atomic bool
 	// Begun is set once all steps that wait for nothing are sent.
 	Begun   bool

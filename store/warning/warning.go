@@ -68,8 +68,8 @@ func (l List) Split() (always, once List) {
 	return always, once
 }
 
-// OnceLast returns the list with the warnings that are shown once after the others.
-func (l List) OnceLast() List {
+// OnceFirst returns the list with the warnings that are shown once before the others, which need action.
+func (l List) OnceFirst() List {
 	always, once := l.Split()
-	return append(always, once...)
+	return append(once, always...)
 }

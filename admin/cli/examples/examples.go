@@ -34,7 +34,7 @@ func applications() map[string][]string {
 	return map[string][]string{
 		"stack deploy": {
 			"skep stack deploy shop",
-			"skep stack deploy --detach=false shop",
+			"skep stack deploy --prune shop",
 			"skep stack deploy --env-file prod.env --profile workers shop",
 		},
 		"stack diff":     {"skep stack diff shop", "skep stack diff --prune shop"},

@@ -82,7 +82,7 @@ func (w world) outcome(t *testing.T, text string) string {
 	if err != nil {
 		return "refused: " + err.Error()
 	}
-	return strings.Join(slices.Concat(p.News, p.Withheld, p.Remedies, project.Warnings.OnceLast().Texts()), "\n")
+	return strings.Join(slices.Concat(p.News, p.Withheld, p.Remedies, project.Warnings.OnceFirst().Texts()), "\n")
 }
 
 // deployed returns the world after a deploy.

@@ -47,7 +47,7 @@ func translated(ctx context.Context, docker command.Cli, o compose.Options, dir 
 	if err != nil {
 		return nil, err
 	}
-	warn(docker, p.Warnings.OnceLast().Texts()...)
+	warn(docker, p.Warnings.OnceFirst().Texts()...)
 	for _, b := range p.Builds {
 		warn(docker, b.Place+": the output only refers to the image "+b.Image+"; to build it, run 'skep stack deploy --build'")
 	}

@@ -27,6 +27,8 @@ type deployer struct {
 	built map[string]string
 	// warned has the warnings that were printed. The server repeats those of its first check.
 	warned map[string]bool
+	// last has the warnings that need action. They are printed after the result, where they are not overlooked.
+	last []string
 }
 
 func extendDeploy(cmd *cobra.Command, docker command.Cli) {
@@ -62,6 +64,7 @@ func (d *deployer) run(cmd *cobra.Command, args []string) error {
 	if !cmd.Flags().Changed("build") {
 		d.build = first.Specification
 	}
+	defer func() { d.warn(d.last...) }()
 	p, err := d.prepare(cmd, s, o, first)
 	if err != nil {
 		return err
@@ -121,8 +124,7 @@ func (d *deployer) prepare(cmd *cobra.Command, s target, o compose.Options, proj
 	p.checkedSteps = checked.Steps
 	p.Warnings = append(p.Warnings, ofBuilds...)
 	always, _ := p.Warnings.Split() // the server knows which of the others are new
-	d.warn(always.Texts()...)
-	d.warn(slices.Concat(p.folders.Withheld, p.folders.Remedies)...)
+	d.last = slices.Concat(always.Texts(), p.folders.Withheld, p.folders.Remedies)
 	return p, nil
 }
 
@@ -134,12 +136,14 @@ func isSet(cmd *cobra.Command, name string) bool {
 
 // warn prints the warnings that are new.
 func (d *deployer) warn(warnings ...string) {
+	var news []string
 	for _, text := range warnings {
 		if !d.warned[text] {
-			warn(d.docker, text)
+			news = append(news, text)
 		}
 		d.warned[text] = true
 	}
+	warn(d.docker, news...)
 }
 
 // deploy uploads what the services need, and makes the release.

@@ -36,12 +36,7 @@ func diffCommand(docker command.Cli) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			all := slices.Concat(warnings, plan.Warnings, plan.Withheld)
-			for i, text := range all {
-				if slices.Index(all, text) == i { // the server repeats some
-					warn(docker, text)
-				}
-			}
+			warn(docker, slices.Concat(warnings, plan.Warnings, plan.Withheld)...)
 			printLines(docker.Out(), plan.Notes)
 			printSteps(docker.Out(), plan.Steps)
 			if in.hasBuilds {
@@ -72,7 +67,7 @@ func (in *input) request(cmd *cobra.Command, docker command.Cli, name string) (r
 		return req, nil, err
 	}
 	printLines(docker.Out(), p.folders.Lines)
-	warnings = slices.Concat(p.Warnings.OnceLast().Texts(), p.folders.Withheld, p.folders.Remedies)
+	warnings = slices.Concat(p.Warnings.OnceFirst().Texts(), p.folders.Withheld, p.folders.Remedies)
 	in.hasBuilds = len(p.Builds) > 0
 	for _, b := range p.Builds {
 		if !slices.Contains(s.unbuilt, b.Image) {

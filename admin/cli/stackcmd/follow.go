@@ -30,6 +30,8 @@ const (
 	retryPause = 500 * time.Millisecond
 	// maxFields limits how many changed fields of a service are named.
 	maxFields = 6
+	// quietTime is how long the command may print nothing before it says what it is waiting for.
+	quietTime = 3 * time.Second
 )
 
 // follower prints the progress of one release, and decides when the command may end.
@@ -55,8 +57,10 @@ type follower struct {
 	// shown is the release as it was printed last, and isSent says whether all its steps are sent.
 	shown  api.Release
 	isSent bool
-	// printedStates has the states of services that were already printed.
+	// printedStates has the lines about services that were already printed.
 	printedStates []string
+	// saidServes is set once the command has said that the new version serves.
+	saidServes bool
 }
 
 func isUnsent(s api.ReleaseService) bool { return s.Action != object.StepKeep && !s.Sent }
@@ -162,8 +166,10 @@ func (f *follower) checkUnchanged(ctx context.Context, r *object.Release) error 
 
 // await returns a stored release when it has an outcome, or when the client need not wait any longer.
 func (f *follower) await(ctx context.Context, number uint64) (r api.Release, history api.History, err error) {
+	ticker := time.NewTicker(quietTime)
+	defer ticker.Stop()
 	for {
-		if history, err = f.next(ctx, history.Version); err != nil {
+		if history, err = f.nextOrExplain(ctx, history.Version, ticker.C); err != nil {
 			return r, history, fmt.Errorf("cannot follow release %d, which continues in the background (check it with 'skep stack history %s'): %w", number, f.stack, err)
 		}
 		i := slices.IndexFunc(history.Releases, func(r api.Release) bool { return r.Number == number })
@@ -174,9 +180,35 @@ func (f *follower) await(ctx context.Context, number uint64) (r api.Release, his
 		if err = f.show(r); err != nil {
 			return r, history, err
 		}
+		if r.Serves && !f.saidServes && !f.quiet && !f.detach {
+			f.saidServes = true
+			fmt.Fprintf(f.docker.Out(), "Release %d is serving. Checking that it stays up.\n", number)
+		}
 		mayLeave := f.detach && r.Begun && (f.isSent || !f.untilAll)
 		if mayLeave || r.Outcome != object.Deploying {
 			return r, history, nil
+		}
+	}
+}
+
+// nextOrExplain is [follower.next]. At each tick meanwhile, it prints what the release is waiting for, if that is new.
+func (f *follower) nextOrExplain(ctx context.Context, version uint64, ticks <-chan time.Time) (history api.History, err error) {
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		history, err = f.next(ctx, version)
+	}()
+	for {
+		select {
+		case <-done:
+			return history, err
+		case <-ticks:
+			for _, s := range f.shown.Services {
+				if line := progressLine(s); s.Waits && !f.quiet && !f.waitsForUs(s) && !slices.Contains(f.printedStates, line) {
+					fmt.Fprintln(f.docker.Out(), line)
+					f.printedStates = append(f.printedStates, line)
+				}
+			}
 		}
 	}
 }
@@ -257,16 +289,16 @@ func (f *follower) show(r api.Release) error {
 		case s.Sent && !before.Sent && s.Action != object.StepKeep && !isReverting:
 			fmt.Fprintln(f.docker.Out(), f.sentLine(s))
 		}
-		// Without --detach we print only unusual states, and each one once. With --detach we print the services that
+		// Without --detach we print unusual states at once, and each one once. With --detach we print the services that
 		// are still waiting to be sent.
-		isOfInterest := !s.Routine && r.Outcome == object.Deploying && !slices.Contains(f.printedStates, s.State)
+		isOfInterest := !s.Routine && r.Outcome == object.Deploying && !slices.Contains(f.printedStates, progressLine(s))
 		if f.detach {
 			isOfInterest = isUnsent(s)
 		}
 		isNews := s.Action != object.StepKeep && s.State != before.State && s.State != "" && !f.waitsForUs(s)
 		if isNews && isOfInterest && !f.quiet {
 			fmt.Fprintln(f.docker.Out(), progressLine(s))
-			f.printedStates = append(f.printedStates, s.State)
+			f.printedStates = append(f.printedStates, progressLine(s))
 		}
 	}
 	f.shown = r

@@ -83,6 +83,11 @@ func printHistory(w io.Writer, stack string, history api.History, now time.Time)
 		return err
 	}
 	last := history.Releases[len(history.Releases)-1]
+	for _, r := range history.Releases {
+		if r.Number == history.RolledBack {
+			fmt.Fprintf(w, "\nRelease %d was rolled back automatically:\n%s\n", r.Number, printableLines(r.Error))
+		}
+	}
 	if last.Error != "" {
 		fmt.Fprintf(w, "\nRelease %d:\n%s\n", last.Number, printableLines(last.Error))
 	}

@@ -18,6 +18,7 @@ import (
 	"skep/admin/cli/apiclient"
 	"skep/admin/compose"
 	"skep/store/plaintext"
+	"skep/store/warning"
 )
 
 const (
@@ -152,7 +153,7 @@ func changeEach[T types.SecretConfig | types.ConfigObjConfig](kind string, all m
 }
 
 func warn(docker command.Cli, warnings ...string) {
-	for _, text := range warnings {
+	for _, text := range warning.Group(warnings) {
 		fmt.Fprintln(docker.Err(), "Warning:", apiclient.Printable(strings.ReplaceAll(strings.TrimSpace(text), "\n", " ")))
 	}
 }

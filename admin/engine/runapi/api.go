@@ -18,6 +18,7 @@ import (
 
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/swarm"
 
 	"skep/admin"
 	"skep/admin/api"
@@ -106,24 +107,29 @@ func (a *API) create(ctx context.Context, stack, name string, req api.RunRequest
 	// The command can read the service's secrets and configs, so they are marked as for any service of this caller.
 	mark := a.Guard.Marks(ctx, s, spec)
 	err = a.State.Change(ctx, func(_ *store.Snapshot, tx *store.Tx) error {
-		run := store.CreateService(tx, spec, svc.Auth)
-		// The run inherits the service's grants, without which the labels for options of docker run and for devices
-		// have no effect.
-		if svc.Options {
-			store.GrantOptions(tx, run)
-		}
-		if svc.Devices {
-			store.GrantDevices(tx, run)
-		}
-		if svc.Hooks {
-			store.GrantHooks(tx, run)
-		}
-		store.RestrictService(tx, run, svc.Restricted || hostaccess.Restricts(ctx, spec))
+		id = createRun(tx, svc, spec, hostaccess.Restricts(ctx, spec))
 		mark(tx)
-		id = run.ID
 		return nil
 	})
 	return id, append(warnings, notes...), err
+}
+
+// createRun adds a run of svc to tx, and returns its ID.
+func createRun(tx *store.Tx, svc *object.Service, spec swarm.ServiceSpec, isRestricted bool) string {
+	run := store.CreateService(tx, spec, svc.Auth)
+	// The run inherits the service's grants, without which the labels for options of docker run and for devices
+	// have no effect.
+	if svc.Options {
+		store.GrantOptions(tx, run)
+	}
+	if svc.Devices {
+		store.GrantDevices(tx, run)
+	}
+	if svc.Hooks {
+		store.GrantHooks(tx, run)
+	}
+	store.RestrictService(tx, run, svc.Restricted || isRestricted)
+	return run.ID
 }
 
 // serviceOf finds a service of a stack by its name in the file, or by its full name.

@@ -16,6 +16,7 @@ import (
 	"skep/admin"
 	"skep/admin/api"
 	"skep/admin/engine/httpapi"
+	"skep/admin/engine/runapi"
 	"skep/admin/engine/stackplan"
 	"skep/admin/engine/swarmapi"
 	"skep/admin/engine/swarmstate"
@@ -27,6 +28,7 @@ type API struct {
 	State    *swarmstate.State
 	Services *swarmapi.API
 	Plans    *stackplan.API
+	Runs     *runapi.API
 	// Self serves the node's whole API, through which a deploy creates networks, secrets and volumes, and asks other
 	// nodes. If it is nil, no release is stored or run.
 	Self http.Handler

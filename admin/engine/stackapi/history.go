@@ -57,6 +57,10 @@ func (a *API) showHistory(w http.ResponseWriter, r *http.Request) error {
 	}
 	if len(releases) > 0 {
 		history.Since = release.ByHand(releases[len(releases)-1], now)
+		release.AddWaits(&history.Releases[len(releases)-1], releases[len(releases)-1], now)
+	}
+	if failed := release.RolledBack(releases); failed != nil {
+		history.RolledBack = failed.Number
 	}
 	return httpapi.WriteJSON(w, http.StatusOK, history)
 }

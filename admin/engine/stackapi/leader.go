@@ -7,10 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/containerd/errdefs"
-
 	"skep/admin"
-	"skep/admin/api"
 	"skep/admin/engine/stackstate"
 	"skep/admin/release"
 	"skep/store"
@@ -28,15 +25,15 @@ const retryPause = time.Second
 // errSuperseded stops a worker whose release has been superseded, changed or removed.
 var errSuperseded = errors.New("the release was superseded or removed")
 
-// worker is the goroutine that runs, or rolls back, the last release of one stack.
+// worker is the goroutine that runs, watches or rolls back the last release of one stack.
 type worker struct {
 	release *object.Release
 	stop    context.CancelFunc
 	done    chan struct{}
 }
 
-// CarryOut runs the last release of each stack until it has an outcome, and rolls back failed releases that were
-// deployed with --atomic. It also keeps track of which nodes have the paths of bind mounts. It returns when ctx is
+// CarryOut runs the last release of each stack until it has an outcome, watches it for a while after a success, and
+// rolls it back after a failure. It also keeps track of which nodes have the paths of bind mounts. It returns when ctx is
 // done.
 func (a *API) CarryOut(ctx context.Context, s store.Proposer) error {
 	workers := map[string]*worker{}
@@ -89,7 +86,7 @@ func reconcileWorkers(s *store.Snapshot, workers map[string]*worker) (due []*obj
 		}
 	}
 	for r := range s.Releases.All() {
-		hasWork := r.Outcome == object.Deploying || r.Outcome == object.Failed && r.Atomic
+		hasWork := r.Outcome == object.Deploying || r.Atomic && r.Outcome != object.Superseded
 		needsWorker := hasWork && workers[r.Stack] == nil
 		if needsWorker && currentVersion(s, r) != nil {
 			due = append(due, r)
@@ -112,9 +109,12 @@ func currentVersion(s *store.Snapshot, r *object.Release) *object.Release {
 // work is the body of a worker. After an error it pauses and returns, and [API.CarryOut] starts another worker.
 func (a *API) work(ctx context.Context, s store.Proposer, r *object.Release) {
 	var err error
-	if r.Outcome == object.Deploying {
+	switch r.Outcome {
+	case object.Deploying:
 		err = a.run(ctx, s, object.Copy(r))
-	} else {
+	case object.Succeeded:
+		err = a.watch(ctx, s, r)
+	default:
 		err = a.undo(ctx, s, r)
 	}
 	wasStopped := ctx.Err() != nil || errors.Is(err, errSuperseded)
@@ -140,13 +140,16 @@ func (a *API) run(ctx context.Context, s store.Proposer, r *object.Release) erro
 	// added to a recorded release. saved is compared with the stored release to detect that. This worker then exits,
 	// and the next one reads the new specs.
 	saved := object.Copy(r)
+	dataStores := a.updatedDataStores(ctx, s.Snapshot(), r)
 	runner := release.Runner{
 		Look: func(context.Context) (release.State, error) {
 			snap := s.Snapshot()
 			if stored := currentVersion(snap, r); stored != nil { // a repeated deploy may have set AtOnce meanwhile
 				r.AtOnce = stored.AtOnce
 			}
-			return stackstate.Stack(snap, r.Stack), nil
+			state := stackstate.Stack(snap, r.Stack)
+			state.DataStores = dataStores
+			return state, nil
 		},
 		Send: func(ctx context.Context, step *object.ReleaseStep, now release.State) error {
 			if !release.Repeats(currentVersion(s.Snapshot(), r), saved) {
@@ -169,39 +172,10 @@ func (a *API) run(ctx context.Context, s store.Proposer, r *object.Release) erro
 				stored.Since = r.Since
 				stored.Outcome, stored.Error, stored.Ended = r.Outcome, r.Error, r.Ended
 				stored.Warnings = slices.Concat(stored.Warnings, r.Warnings[len(before.Warnings):]) // only those added since the last save
-				mayNeedRollback := r.Outcome == object.Deploying || r.Outcome == object.Failed
-				stored.Atomic = stored.Atomic && mayNeedRollback
 			})
 		},
 	}
 	return runner.Run(ctx, r)
-}
-
-// undo rolls a stack back after its atomic release has failed. If the rollback is rejected, undo adds the reason to the
-// release and clears Atomic, so that it is not tried again. A temporary error is returned instead, so the rollback is
-// retried.
-func (a *API) undo(ctx context.Context, s store.Proposer, r *object.Release) error {
-	// There is no user to ask, so we specify the target explicitly. That skips the check that rejects a doubtful one.
-	target := release.Previous(s.Snapshot().History(r.Stack), release.State{})
-	if target == nil { // its user may only have to run a migration
-		return keepFailed(ctx, s, r, "It stays in place, because no earlier release has worked")
-	}
-	// All or nothing: if the release has switched a volume, that is undone too.
-	request := api.RollbackRequest{From: r.Number, To: target.Number, SwitchVolumes: true}
-	_, err := a.rollBack(asAuthor(ctx, r, false), r.Stack, request)
-	isTemporary := ctx.Err() != nil || errdefs.IsUnavailable(err)
-	if err == nil || isTemporary {
-		return err
-	}
-	return keepFailed(ctx, s, r, "It is not rolled back: "+err.Error())
-}
-
-// keepFailed gives up the rollback of a failed release, and adds the reason to its error.
-func keepFailed(ctx context.Context, s store.Proposer, r *object.Release, why string) error {
-	return updateRelease(ctx, s, r, func(stored *object.Release) {
-		stored.Atomic = false
-		stored.Error += "\n" + why
-	})
 }
 
 // updateRelease applies f to the stored form of a release, and repeats that after a conflicting write. It returns

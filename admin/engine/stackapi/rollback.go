@@ -34,10 +34,11 @@ import (
 // rollBack returns a stack to an earlier release. A rollback is itself a new release, with the specs and the file of
 // the earlier one, so it is planned, checked and run like a deploy.
 func (a *API) rollBack(ctx context.Context, stack string, req api.RollbackRequest) (api.ReleaseReply, error) {
-	return retryStalePlans(func() (api.ReleaseReply, error) { return a.planRollback(ctx, stack, req) })
+	return retryStalePlans(func() (api.ReleaseReply, error) { return a.planRollback(ctx, stack, req, nil) })
 }
 
-func (a *API) planRollback(ctx context.Context, stack string, req api.RollbackRequest) (reply api.ReleaseReply, _ error) {
+// planRollback is one attempt of a rollback. The services in upgraded keep the specs of the last release.
+func (a *API) planRollback(ctx context.Context, stack string, req api.RollbackRequest, upgraded []string) (reply api.ReleaseReply, _ error) {
 	s, err := a.State.Read(ctx)
 	if err != nil {
 		return reply, err
@@ -53,6 +54,9 @@ func (a *API) planRollback(ctx context.Context, stack string, req api.RollbackRe
 	}
 	// Add the specs of the services that ran at the time, but were not in that release's file.
 	target = release.Whole(target, s.History(stack))
+	for _, name := range upgraded {
+		*target.Step(name) = *last.Step(name)
+	}
 	plan, err := a.Plans.PlanStack(ctx, release.Wanted{Stack: stack, BackTo: target, StopJobs: req.StopJobs}, api.StackObjects{}, api.ReleaseRequest{})
 	if err != nil {
 		return reply, fmt.Errorf("nothing is rolled back to release %d: %w", target.Number, err)
@@ -70,6 +74,9 @@ func (a *API) planRollback(ctx context.Context, stack string, req api.RollbackRe
 	r.Commit = target.Commit
 	plan.Warnings, _ = plan.Warnings.Split() // the deploy of the target has shown the others
 	r.Warnings = plan.Warnings.Texts()
+	for _, name := range upgraded {
+		r.Warnings = append(r.Warnings, whyUpgradeStays(name, target))
+	}
 	for i := range r.Steps {
 		step := &r.Steps[i]
 		if step.Spec != nil && step.Changes() {

@@ -82,11 +82,8 @@ func (a *API) planDeploy(ctx context.Context, stack string, req api.ReleaseReque
 		warnings = append(warnings, notKept...)
 	}
 	reply.Warnings = withoutRepeats(plan.State, stack, warnings).Texts()
-	for _, w := range plan.Warnings {
-		if w.Code == warning.DataStoreKept {
-			reply.LastWarnings = append(reply.LastWarnings, w.Text)
-		}
-	}
+	needAction, _ := plan.Warnings.Split()
+	reply.LastWarnings = needAction.Texts()
 	return reply, err
 }
 

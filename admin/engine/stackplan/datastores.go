@@ -8,7 +8,6 @@ import (
 	"context"
 	"slices"
 
-	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/admin/api"
@@ -16,7 +15,6 @@ import (
 	"skep/store/datastore"
 	"skep/store/homes"
 	"skep/store/object"
-	"skep/store/volumes"
 	"skep/store/warning"
 )
 
@@ -44,8 +42,7 @@ func (p *planner) keepsDataStore(ctx context.Context, old *object.Service, spec 
 
 // hasData reports whether a task of svc has had a writable volume or directory.
 func (p *planner) hasData(svc *object.Service) bool {
-	holdsData := func(m mount.Mount) bool { return !m.ReadOnly && object.PlaceOf(m) != object.Place{} }
-	return slices.ContainsFunc(volumes.AllMounts(p.state, svc.Spec.Name, &svc.Spec.TaskTemplate), holdsData) && homes.HasRun(p.state, svc)
+	return len(swarmapi.DataPlaces(p.state, &svc.Spec)) > 0 && homes.HasRun(p.state, svc)
 }
 
 // newerImage looks up the tag of a data store that keeps its image, and warns if that has moved. spec is not changed.

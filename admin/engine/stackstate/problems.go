@@ -2,7 +2,9 @@ package stackstate
 
 import (
 	"fmt"
+	"slices"
 	"strings"
+	"time"
 
 	"github.com/moby/moby/api/types/swarm"
 
@@ -23,9 +25,40 @@ func Problems(f problems.Facts, s *store.Snapshot) (all []problems.Problem) {
 			all = append(all, failed(s, r))
 		case r.Outcome == object.Succeeded && len(r.Withheld) > 0:
 			all = append(all, incomplete(r))
+		case r.IsRollback() && f.Now.Sub(r.CreatedAt) < rollbackNews:
+			if undone := release.RolledBack(s.History(r.Stack)); undone != nil {
+				all = append(all, rolledBack(undone, r))
+			}
 		}
 	}
-	return append(all, formerUses(s)...)
+	return slices.Concat(all, rolledBackUpdates(f, s), formerUses(s))
+}
+
+// rollbackNews is how long an automatic rollback is reported. Nobody may have been watching.
+const rollbackNews = 24 * time.Hour
+
+func rolledBack(undone, rollback *object.Release) problems.Problem {
+	details := slices.Concat(strings.Split(undone.Error, "\n"), rollback.Warnings)
+	return problems.New(problems.RolledBack, undone.Stack, undone.Number).WithSince(rollback.CreatedAt).
+		WithDetails(details[:min(len(details), problems.MaxReasons)]...).
+		WithHint(fmt.Sprintf("skep stack history %s  # fix the cause, and deploy again", undone.Stack))
+}
+
+// rolledBackUpdates reports the automatic rollbacks of services that are in no release.
+func rolledBackUpdates(f problems.Facts, s *store.Snapshot) (all []problems.Problem) {
+	for svc := range s.Services.All() {
+		u := svc.UpdateStatus
+		// Only an automatic rollback leaves no previous spec.
+		isUndone := u != nil && u.State == swarm.UpdateStateRollbackCompleted && u.CompletedAt != nil && svc.PreviousSpec == nil
+		if !isUndone || svc.PendingDelete || f.Now.Sub(*u.CompletedAt) >= rollbackNews {
+			continue
+		}
+		if step := s.LastRelease(svc.Spec.Labels[labelspec.Stack]).Step(svc.Spec.Name); step == nil || step.Spec == nil {
+			all = append(all, problems.New(problems.UpdateRolledBack, svc.Spec.Name).WithSince(*u.CompletedAt).
+				WithHint(fmt.Sprintf("skep service ps --no-trunc %s  # fix the cause, and update it again", svc.Spec.Name)))
+		}
+	}
+	return all
 }
 
 // failed reports a failed release from which its stack has not recovered. The leader carries a release out, so its user

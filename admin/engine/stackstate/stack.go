@@ -3,6 +3,8 @@
 package stackstate
 
 import (
+	"time"
+
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/admin/api"
@@ -34,10 +36,7 @@ func Stack(s *store.Snapshot, name string) release.State {
 		}
 		state.Services = append(state.Services, shown)
 		for t := range s.Tasks.By(store.ByService, o.ID) {
-			state.Tasks = append(state.Tasks, release.Task{
-				Task: swarmstate.TaskWithReason(s, t), UpToDate: swarmstate.UpToDate(s, t, known), PreDeploy: t.IsPreDeploy(),
-				Serving: t.Serving, Served: t.Served,
-			})
+			state.Tasks = append(state.Tasks, Task(s, t, known))
 		}
 	}
 	for v := range s.Volumes.All() {
@@ -50,6 +49,18 @@ func Stack(s *store.Snapshot, name string) release.State {
 	}
 	state.Rotated = rotated(s, state.History)
 	return state
+}
+
+// Task returns a task as package release sees it. known is the cache of [swarmstate.UpToDate].
+func Task(s *store.Snapshot, t *object.Task, known map[string]bool) release.Task {
+	task := release.Task{
+		Task: swarmstate.TaskWithReason(s, t), UpToDate: swarmstate.UpToDate(s, t, known), PreDeploy: t.IsPreDeploy(),
+		Serving: t.Serving, Served: t.Served,
+	}
+	if t.RunningSince != 0 {
+		task.RunningSince = time.Unix(0, t.RunningSince)
+	}
+	return task
 }
 
 // StackSpecs returns the specs of a stack's services by their names, without the services that are being removed.

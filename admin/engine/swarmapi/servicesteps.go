@@ -12,6 +12,7 @@ func (a *API) Pipeline() pipeline.Pipeline {
 		a.specStep(),
 		identityStep(),
 		referencesStep(),
+		downgradeStep(),
 		a.writeStep(), // the steps below find the new service in the transaction
 		labelsStep(),
 		a.hostAccessStep(),

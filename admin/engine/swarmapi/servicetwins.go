@@ -91,11 +91,11 @@ func (a *API) runsSameProgram(ctx context.Context, svc *object.Service, theirs *
 	if slices.Equal(own.Args, theirs.Args) {
 		return true
 	}
-	return a.isDataStore(ctx, own.Image, svc.Auth)
+	return a.IsDataStore(ctx, own.Image, svc.Auth)
 }
 
-// isDataStore reports whether an image is known to be that of a data store.
-func (a *API) isDataStore(ctx context.Context, image string, auth *registry.AuthConfig) bool {
+// IsDataStore reports whether an image is known to be that of a data store.
+func (a *API) IsDataStore(ctx context.Context, image string, auth *registry.AuthConfig) bool {
 	if a.ExposedPorts == nil {
 		return false
 	}
@@ -112,7 +112,7 @@ func (a *API) checkNewReplicas(ctx context.Context, c *pipeline.Change) error {
 		return nil
 	}
 	svc := pipeline.Drafted(nil, *c.Spec)
-	if name := volumes.WrittenByReplicas(c.State, svc); name != "" && a.isDataStore(ctx, ContainerOf(*c.Spec).Image, c.Auth) {
+	if name := volumes.WrittenByReplicas(c.State, svc); name != "" && a.IsDataStore(ctx, ContainerOf(*c.Spec).Image, c.Auth) {
 		return errkind.Errorf(errdefs.ErrFailedPrecondition, "all replicas of service %s would write to volume %s, and most databases are corrupted by a second writer: keep one replica, or %s",
 			c.Spec.Name, name, volumes.AllowWriters(c.State, svc, name))
 	}

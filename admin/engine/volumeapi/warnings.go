@@ -28,7 +28,7 @@ func Warnings(c *pipeline.Change) warning.List {
 		return warnings(d, c.Old, *c.Spec, func(o *object.Service) bool { return stack != "" && o.Spec.Labels[volumes.StackLabel] == stack })
 	}
 	all := warnings(d, c.Old, *c.Spec, func(*object.Service) bool { return false })
-	return append(all, d.FailoverWarnings()...).OnceLast()
+	return append(all, d.FailoverWarnings()...).OnceFirst()
 }
 
 func newDraft(s *store.Snapshot) Draft {

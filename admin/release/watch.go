@@ -1,0 +1,174 @@
+package release
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"skep/store/labelspec"
+	"skep/store/object"
+	"skep/store/object/ready"
+	"skep/store/pace"
+)
+
+// Ten seconds do not show a leak, or a crash at the first scheduled task. The leader therefore keeps watching a release
+// that has succeeded. A service also fails when something that it needs is down, and a rollback would then undo a good
+// release for nothing. So one task of the old version is started first, as a trial. The release is to blame only if that
+// task works while the new ones continue to fail.
+//
+// A watch stores nothing. A new leader begins its trials again.
+
+const (
+	// WatchTime is how long after its success a release can still fail.
+	WatchTime = 5 * time.Minute
+	// watchInterval is the time between two reads of the stack's state.
+	watchInterval = time.Second
+	// retrialPause is the time between the end of a trial that has failed and the next one.
+	retrialPause = 30 * time.Second
+	// overlap is how long after a trial began to work a crash may still have an earlier cause.
+	overlap = 5 * time.Second
+)
+
+// Trial is one task of a service's old version. It gets no traffic.
+type Trial struct {
+	// Task returns its task, which is zero until there is one.
+	Task func() Task
+	// Stop removes it.
+	Stop func()
+}
+
+// Watcher watches a release that has succeeded.
+type Watcher struct {
+	Look Look
+	// Try starts a trial of an earlier step.
+	Try func(ctx context.Context, old *object.ReleaseStep) (*Trial, error)
+}
+
+// suspect is a service with a relapse.
+type suspect struct {
+	// since is when the relapse was first seen.
+	since time.Time
+	// trial is nil between trials. worksSince is zero while its task does not work, and nextTrial is when another may begin.
+	trial                 *Trial
+	worksSince, nextTrial time.Time
+}
+
+// Watch returns when the time is up, or r has turned out to be bad. In the second case r has failed, and keeps Atomic
+// only if it is to be rolled back.
+func (w *Watcher) Watch(ctx context.Context, r *object.Release) error {
+	suspects := map[string]*suspect{}
+	defer func() {
+		for _, s := range suspects {
+			s.endTrial()
+		}
+	}()
+	// The clock of the leader that has ended the release may have been ahead.
+	end := time.Now().Add(min(WatchTime, time.Until(r.Ended.Add(WatchTime))))
+	for now := time.Now(); now.Before(end) || hasOpenTrial(suspects) && now.Before(end.Add(ready.DefaultLimit)); now = time.Now() {
+		state, err := w.Look(ctx)
+		if err != nil {
+			return err
+		}
+		for _, step := range decidingSteps(r) {
+			found, s := state.relapseOf(r, step, now), suspects[step.Name]
+			switch {
+			case !found.exists() && s != nil:
+				s.endTrial()
+				delete(suspects, step.Name)
+			case found.exists() && s == nil:
+				suspects[step.Name] = &suspect{since: now}
+			case found.exists() && w.convicts(ctx, r, step, state, s, found):
+				return nil
+			}
+		}
+		if err = pace.Pause(ctx, watchInterval); err != nil {
+			return err
+		}
+	}
+	r.Atomic = false
+	return nil
+}
+
+// hasOpenTrial reports whether a trial is starting or works, so that its result is worth more than [WatchTime].
+func hasOpenTrial(suspects map[string]*suspect) bool {
+	for _, s := range suspects {
+		if s.trial == nil {
+			continue
+		}
+		if t := s.trial.Task(); !t.runs() || t.works() {
+			return true
+		}
+	}
+	return false
+}
+
+// convicts continues the trial for a service with a relapse. If the release is to blame, it records that in r.
+func (w *Watcher) convicts(ctx context.Context, r *object.Release, step *object.ReleaseStep, state State, s *suspect, found relapse) bool {
+	old, obstacle := state.wayBack(r, step)
+	since := s.since
+	if obstacle == "" {
+		w.continueTrial(ctx, s, old)
+		since = s.worksSince
+	}
+	if since.IsZero() || time.Since(since) < found.proof || found.seen.Sub(since) < overlap {
+		return false
+	}
+	step.Fails, step.State, step.Task = true, found.state, found.failedTask
+	consequence := "Its old version works"
+	if obstacle != "" {
+		consequence = "It is not rolled back, because " + obstacle
+	}
+	r.Error = strings.TrimSpace(fmt.Sprintf("%s\nservice %s, after the deploy: %s\n%s", r.Error, step.Name, step.State, consequence))
+	r.Outcome, r.Ended, r.Atomic = object.Failed, time.Now(), obstacle == ""
+	return true
+}
+
+func (w *Watcher) continueTrial(ctx context.Context, s *suspect, old *object.ReleaseStep) {
+	if s.trial == nil {
+		if time.Now().After(s.nextTrial) {
+			s.trial, _ = w.Try(ctx, old) // a version that cannot be started does not work either
+			s.nextTrial = time.Now().Add(retrialPause)
+		}
+		return
+	}
+	switch t := s.trial.Task(); {
+	case object.Ended(t.Status.State), t.isStopping():
+		s.endTrial()
+		s.nextTrial = time.Now().Add(retrialPause)
+	case !t.works():
+		s.worksSince = time.Time{}
+	case s.worksSince.IsZero():
+		s.worksSince = time.Now()
+	}
+}
+
+func (s *suspect) endTrial() {
+	if s.trial != nil {
+		s.trial.Stop()
+	}
+	s.trial, s.worksSince = nil, time.Time{}
+}
+
+// wayBack returns the step to which a rollback would return a service, or why the leader must leave that to a user.
+// Visitors have used the release for a while, so the data may no longer suit the old code.
+func (s State) wayBack(r *object.Release, step *object.ReleaseStep) (old *object.ReleaseStep, obstacle string) {
+	for _, other := range decidingSteps(r) {
+		isMigration := other.Completed && !other.Skips || other.Spec.Labels[labelspec.PreDeploy] != ""
+		switch {
+		case !other.Changes():
+		case isMigration:
+			return nil, "it has run the migration of " + other.Name
+		case slices.Contains(s.Writers, other.Name):
+			return nil, "service " + other.Name + " may have changed the data in its volume"
+		}
+	}
+	if target := lastGood(s.upTo(r)[:len(s.upTo(r))-1]); target != nil {
+		old = Whole(target, s.History).Step(step.Name)
+	}
+	if old == nil || old.Spec == nil || sameCode(*old.Spec, *step.Spec) {
+		return nil, "service " + step.Name + " has no earlier version that worked"
+	}
+	return old, ""
+}
