@@ -79,6 +79,9 @@ func (d *deployer) handToDocker(cmd *cobra.Command, args []string) error {
 			return fmt.Errorf("--%s cannot be used, because %w", name, errNotSkep)
 		}
 	}
+	if detach := cmd.Flags().Lookup("detach"); !detach.Changed {
+		_ = detach.Value.Set("true") // Docker's default
+	}
 	warn(d.docker, errNotSkep.Error()+", so the stack is deployed as 'docker stack deploy' does it")
 	return d.dockerRun(cmd, args)
 }
