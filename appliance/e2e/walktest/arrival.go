@@ -61,7 +61,7 @@ func (p *project) shows(site string, c checkout, s stackService) error {
 	}
 	for _, machine := range slices.Repeat(p.names, 3) {
 		got, err := p.view(machine, site, "/")
-		if !got.has(want) || (err != nil) != (c.FaultOf(site) == answersErrors) {
+		if !got.has(want) || err != nil {
 			return errors.Join(fmt.Errorf("%s on %s shows %v, and not %v", site, machine, got, want), err)
 		}
 	}
@@ -92,15 +92,15 @@ func (p *project) checkNamedEdits(a attempt) error {
 	return nil
 }
 
-// checkComplete checks from outside that a successful --atomic has deployed every file of its checkout, whatever its
-// mounts are. The previous release did not promise that.
+// checkComplete checks from outside that a successful atomic deploy has deployed every file of its checkout, whatever
+// its mounts are. The previous release did not promise that.
 func (p *project) checkComplete(a attempt) error {
 	if !a.isAtomic() || len(p.outdated()) > 0 || p.upgrading {
 		return nil
 	}
 	for _, site := range projectSites() {
 		if got, err := p.view(p.names[len(p.names)-1], site, "/"); !got.has(a.page(site)) {
-			return violated(arrives, "--atomic has succeeded, and %s shows %v, not %v (error: %v)", site, got, a.page(site), err)
+			return violated(arrives, "the deploy has succeeded, and %s shows %v, not %v (error: %v)", site, got, a.page(site), err)
 		}
 	}
 	return nil

@@ -41,11 +41,8 @@ type checkout struct {
 // names are what the operator renames.
 type names struct{ FeedService, ConfigFolder, PublicFolder, DataVolume string }
 
-// The faults that the walk treats in their own way. The project's scripts know the others.
-const (
-	answersErrors = "errors"
-	fitsNoNode    = "constraint"
-)
+// fitsNoNode is the fault that the walk puts into the Compose file. The project's scripts know the others.
+const fitsNoNode = "constraint"
 
 // FaultOf returns the fault that a service's program is to have.
 func (c checkout) FaultOf(service string) string {

@@ -48,7 +48,7 @@ const (
 type project struct {
 	*walk
 	Workplaces
-	// hasReleases is unset for a version or a format level without stack history, rollback and --atomic.
+	// hasReleases is unset for a version or a format level without stack history and rollback.
 	hasReleases bool
 	// adopted is set for a stack that the previous release has deployed first.
 	adopted bool

@@ -90,7 +90,7 @@ func checkAnswers(p *project) error {
 	for _, site := range projectSites() {
 		err := p.await(answerTime, func() error {
 			got, err := p.view(p.names[len(p.done)%len(p.names)], site, "/")
-			if got["service"] != site || err != nil && p.good().FaultOf(site) != answersErrors {
+			if got["service"] != site || err != nil {
 				return violated(stillAnswers, "%s answers %v (error: %v)", site, got, err)
 			}
 			p.listen()

@@ -47,7 +47,7 @@ func projectTable() []projectStep {
 
 		// Commands that change the stack.
 		{name: "push", args: []argument{place}, weight: 7, applies: always, do: push()},
-		{name: "push-atomic", args: []argument{place}, weight: 2, applies: hasHistory, do: push("--atomic")},
+		{name: "push-partly", args: []argument{place}, weight: 2, applies: hasHistory, do: push(notAtomic)},
 		{name: "push-empty", weight: 24, applies: wasToldToAllow, do: pushEmpty},
 		{name: "repeat", weight: 2, applies: wasNotEdited, do: repeat},
 		{

@@ -24,6 +24,8 @@ const (
 	allowEmpty = "--allow-empty"
 	// switchVolumes confirms a rollback past a renamed volume or folder.
 	switchVolumes = "--switch-volumes"
+	// notAtomic deploys what it can, and leaves a failure in place.
+	notAtomic = "--atomic=false"
 )
 
 // attempt is a deploy that was typed.
@@ -36,7 +38,7 @@ type attempt struct {
 
 func (a attempt) askedToAllow() bool { return a.exit > 0 && strings.Contains(a.out, allowEmpty) }
 
-func (a attempt) isAtomic() bool { return slices.Contains(a.options, "--atomic") }
+func (a attempt) isAtomic() bool { return !slices.Contains(a.options, notAtomic) }
 
 // mayFail reports whether the deploy of the edited checkout is allowed to fail: it is broken, or it turns off a
 // listener that the old task has, which Skep cannot tell from a fault.
@@ -51,7 +53,7 @@ func (p *project) mayRefuse(a attempt) bool {
 	return a.askedToAllow() && hasRenamed(p) || a.StartFirst && strings.Contains(a.out, "start-first")
 }
 
-// refusesMissedEdit reports whether --atomic has named an edit that cannot reach its bind mount.
+// refusesMissedEdit reports whether an atomic deploy has named an edit that cannot reach its bind mount.
 func (p *project) refusesMissedEdit(a attempt, before stackState) bool {
 	return a.isAtomic() && slices.ContainsFunc(p.missedEdits(a.checkout, before), func(folder string) bool { return strings.Contains(a.out, folder) })
 }
@@ -73,7 +75,10 @@ func hasRenamed(p *project) bool { return len(p.worked) > 0 && p.edited.names !=
 func (p *project) prepareDeploy(place string, options []string) (Command, error) {
 	p.listen()
 	p.migrations.expect(p.edited)
-	args := slices.Concat([]string{"stack", "deploy", "--detach=false", "--prune"}, options, []string{projectName})
+	args := slices.Concat([]string{"stack", "deploy", "--prune"}, options, []string{projectName})
+	if len(p.outdated()) > 0 { // the previous release has other defaults
+		args = slices.Insert(args, 2, "--atomic", "--detach=false")
+	}
 	return p.command(place, args...), p.edited.write(p.filesAt(place))
 }
 
@@ -98,7 +103,12 @@ func push(options ...string) func(*project, []string) error {
 	return func(p *project, args []string) error { return p.push(args[0], options...) }
 }
 
-func repeat(p *project, _ []string) error { return p.push(p.last.place) }
+func repeat(p *project, _ []string) error {
+	if !p.last.isAtomic() {
+		return p.push(p.last.place, notAtomic)
+	}
+	return p.push(p.last.place)
+}
 
 func pushEmpty(p *project, _ []string) error { return p.push(p.last.place, allowEmpty) }
 
@@ -130,7 +140,7 @@ func (p *project) push(place string, options ...string) error {
 
 // succeeded judges a deploy with the exit code 0.
 func (p *project) succeeded(a attempt, before stackState) error {
-	if a.fault != "" && a.fault != answersErrors { // Skep need not be sure enough of HTTP errors to fail
+	if a.fault != "" {
 		return violated(arrives, "the deploy has succeeded although %s has the fault %q", a.faulty, a.fault)
 	}
 	if slices.Contains(a.options, allowEmpty) {

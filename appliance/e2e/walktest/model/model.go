@@ -33,8 +33,6 @@ type Service struct {
 	Replicas int
 	// Crashes is set if none of the replicas runs.
 	Crashes bool
-	// Lost counts the replicas that a paused update has taken.
-	Lost int
 }
 
 // Exists reports whether the stack has the service.
@@ -45,7 +43,7 @@ func (s Service) Running() int {
 	if s.Crashes {
 		return 0
 	}
-	return s.Replicas - s.Lost
+	return s.Replicas
 }
 
 // Theme is the folder of blog. It outlives the stack.
@@ -67,6 +65,8 @@ type State struct {
 	Tag int
 	// Rotations counts the passwords that were made. That of the files is 0.
 	Rotations int
+	// Fuses counts the releases whose web was made to crash later.
+	Fuses int
 
 	Stack
 	Theme Theme

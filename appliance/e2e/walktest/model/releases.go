@@ -11,8 +11,39 @@ func (s State) commit(bad bool) State {
 	return s
 }
 
-// deploy is skep stack deploy of the checkout.
+// deploy is skep stack deploy of the checkout, which is all or nothing (rule 7).
 func (s State) deploy() Outcome {
+	if s.Theme.Customised && s.Theme.Version != s.Checkout.Version { // rule 6 would withhold the edits
+		return s.refuse("theme")
+	}
+	o := s.carryOut()
+	if !s.Checkout.Bad || len(o.good) == 0 { // a first release stays in place
+		return o
+	}
+	return o.takenBack()
+}
+
+// refuse is a command that changes nothing, and names the reason.
+func (s State) refuse(reason string) Outcome {
+	o := s.ends(false)
+	o.Names = []string{reason}
+	return o
+}
+
+// takenBack adds the leader's rollback to a release that has failed. That is a rollback like any other (rules 13 to
+// 15), but the release may have replaced tasks on the way.
+func (o Outcome) takenBack() Outcome {
+	back := o.returnTo(o.good)
+	back.Succeeds = o.Succeeds
+	back.Migrations = o.Migrations
+	back.Names = o.Names
+	back.Restarts = o.Restarts
+	back.MayRestart = slices.Concat(o.MayRestart, back.MayRestart, []string{"worker"})
+	return back
+}
+
+// carryOut deploys what it can of the checkout, and leaves a failure in place.
+func (s State) carryOut() Outcome {
 	version := s.Checkout.Version
 	wanted := deployed{code: version, cache: s.Tag, theme: version}
 	if s.Theme.Customised { // rule 6: these edits do not arrive, so no rollback has to bring them
@@ -49,29 +80,49 @@ func (s State) deploy() Outcome {
 	return o
 }
 
-// deployPartly is a deploy of a new commit of which something may be missing (rule 7): the image of a tag that is not
-// resolved, or the edits of a customised theme.
-func (s State) deployPartly(isAtomic, isUnresolved bool) Outcome {
-	var missing []string
-	if isUnresolved {
-		missing = append(missing, "store:7")
+// deployUnresolved is a deploy while the registry refuses to resolve the tag of cache (rule 7).
+func (s State) deployUnresolved() []Outcome {
+	if !s.RegistryMayRefuse() {
+		return []Outcome{s.deploy()}
 	}
-	if s.Theme.Customised && !isUnresolved { // a deploy that is refused need not name every reason
-		missing = append(missing, "theme")
+	if s.Theme.Customised { // a deploy that is refused need not name every reason
+		return []Outcome{s.refuse("store:7"), s.refuse("theme")}
 	}
-	if isAtomic && len(missing) > 0 {
-		refused := s.ends(false)
-		refused.Names = missing
-		return refused
+	return []Outcome{s.refuse("store:7")}
+}
+
+// deployPartly is the same with --atomic=false, which deploys what it can and names the rest (rule 7).
+func (s State) deployPartly() Outcome {
+	if !s.RegistryMayRefuse() {
+		return s.carryOut()
 	}
 	published := s.Tag
-	if isUnresolved { // cache keeps the image that it has
-		s.Tag = s.Cache.Version
-	}
-	o := s.deploy()
+	s.Tag = s.Cache.Version // cache keeps the image that it has
+	o := s.carryOut()
 	o.Tag = published
-	o.Names = append(o.Names, missing...)
+	o.Names = append(o.Names, "store:7")
 	return o
+}
+
+// deployFused is a deploy of the checkout with another setting for web, which keeps crashing once the deploy has
+// succeeded. The leader marks it as failed, and rolls it back unless it has run a migration or changed a service with
+// a volume (rule 11).
+func (s State) deployFused() Outcome {
+	s.Fuses++
+	o := s.deploy()
+	if !o.Succeeds[0] {
+		return o
+	}
+	s.acceptPartlyBack()
+	o.good = s.good
+	o.whole = false
+	changesWriter := o.DB != s.DB || o.Cache != s.Cache || o.Theme != s.Theme
+	if len(o.Migrations) > 0 || changesWriter || len(o.good) == 0 {
+		o.Web.Crashes = true
+		return o
+	}
+	o.Restarts = []string{"web"}
+	return o.takenBack()
 }
 
 // undone returns words for the operating that a deploy undoes, and so has to name (rule 14).
@@ -95,14 +146,15 @@ func (s *Stack) resetWeb(version int) {
 	s.Maintenance = false
 }
 
-// crashWeb gives web a version that does not start.
+// crashWeb gives web a version that does not start. It has a route, so its update is rolled back whichever client has
+// sent it.
 func (o *Outcome) crashWeb(version int) {
 	o.whole = false
 	switch {
 	case !o.Web.Exists():
 		o.Web = Service{Version: version, Replicas: WebReplicas, Crashes: true}
-	case !o.safe: // Docker's defaults stop one task, and pause. A second try takes no other (rule 9).
-		o.Web.Lost = 1
+	case !o.safe: // Docker's defaults stop an old task first
+		o.MayRestart = []string{"web"}
 	case o.Web.Replicas != WebReplicas: // it has the file's replicas until its update is rolled back
 		o.MayRestart = []string{"web"}
 	default: // rule 11: the old tasks serve on, whichever client has deployed them
@@ -170,12 +222,18 @@ func (s State) deployTwo() []Outcome {
 }
 
 // deployByDocker counts as a deploy, because it brings a new image (rule 13).
-func (s State) deployByDocker() Outcome {
+// Docker's client does not wait, and updates each service by itself.
+func (s State) deployByDocker(bad bool) Outcome {
 	s.acceptPartlyBack()
 	s.releases++
 	s.Commits++
-	s.resetWeb(s.Commits)
 	s.Worker = Service{Version: s.Commits, Replicas: WorkerReplicas}
+	if bad {
+		o := s.ends(true)
+		o.crashWeb(s.Commits)
+		return o
+	}
+	s.resetWeb(s.Commits)
 	s.noteGood(deployed{code: s.Commits, cache: s.Cache.Version, theme: s.Theme.Version})
 	return s.ends(true)
 }
@@ -191,9 +249,7 @@ func (s State) rollBack() []Outcome {
 	}
 	// What ran before a failure is always kept. A deploy before that may have left the history.
 	if age := s.releases - earlier[len(earlier)-1].number; s.whole && age >= keptReleases {
-		refused := s.ends(false)
-		refused.Names = []string{"no earlier"}
-		return []Outcome{refused, s.returnTo(earlier)}
+		return []Outcome{s.refuse("no earlier"), s.returnTo(earlier)}
 	}
 	return []Outcome{s.returnTo(earlier)}
 }

@@ -9,8 +9,10 @@ const (
 	Deploy Step = "deploy"
 	Bad    Step = "bad"
 	Again  Step = "again"
-	// Docker builds a new commit in CI, and gives it to web and worker with docker stack deploy.
-	Docker Step = "docker"
+	// Docker builds a new commit in CI, and gives it to web and worker with docker stack deploy. DockerBad does
+	// that with a commit whose web crashes.
+	Docker    Step = "docker"
+	DockerBad Step = "docker-bad"
 	// Two deploys a second commit while the migration of the first runs.
 	Two Step = "two"
 	// Interrupt deploys a new commit, and kills the client while the migration runs.
@@ -26,43 +28,53 @@ const (
 	Rotate Step = "rotate"
 	// MoveTag publishes a later image under the tag of db and cache.
 	MoveTag Step = "move-tag"
-	// Refused deploys a new commit while the registry refuses to resolve that tag, and RefusedAtomic does so with --atomic.
-	Refused       Step = "refused"
-	RefusedAtomic Step = "refused-atomic"
-	Remove        Step = "rm"
+	// Refused deploys a new commit while the registry refuses to resolve that tag. Partial does so with --atomic=false.
+	Refused Step = "refused"
+	Partial Step = "partial"
+	Remove  Step = "rm"
+
+	// Late deploys a new commit, whose web keeps crashing once the deploy has succeeded. LateSetting does that with the
+	// last commit and another setting for web.
+	Late        Step = "late"
+	LateSetting Step = "late-setting"
 
 	// Upload has the task of blog add a file to its folder, and Customise has it change one that a deploy has sent.
 	Upload    Step = "upload"
 	Customise Step = "customise"
-	// Atomic deploys a new commit with --atomic.
-	Atomic Step = "atomic"
 	// Clone deploys the last commit from a new checkout, in which the operator then stays.
 	Clone Step = "clone"
 	// BareClone deploys it from a checkout that lacks the ignored folder.
 	BareClone Step = "bare-clone"
 )
 
-// Steps returns the steps that need no folders.
+// Steps returns the steps that can follow each other in any order.
 func Steps() []Step {
-	return []Step{Deploy, Bad, Again, Docker, Two, Interrupt, Rollback, Restart, Scale, Maintenance, Rotate, MoveTag, Refused, RefusedAtomic, Remove}
+	return []Step{Deploy, Bad, Again, Docker, DockerBad, Two, Interrupt, Rollback, Restart, Scale, Maintenance, Rotate, MoveTag, Refused, Partial, Remove}
 }
 
-// FolderSteps returns the others. They need a stack that skep stack deploy has made.
-func FolderSteps() []Step { return []Step{Upload, Customise, Atomic, Clone, BareClone} }
+// LateSteps returns the steps that may leave web crashing. The model knows only Deploy and Rollback after them.
+func LateSteps() []Step { return []Step{Late, LateSetting} }
+
+// FolderSteps returns the steps about folders. They need a stack that skep stack deploy has made.
+func FolderSteps() []Step { return []Step{Upload, Customise, Clone, BareClone} }
 
 // After returns the outcomes that the rules allow for a step. Most steps have one.
 func (s State) After(step Step) []Outcome {
 	switch step {
 	case Deploy, Bad:
 		return []Outcome{s.commit(step == Bad).deploy()}
-	case Atomic, Refused, RefusedAtomic:
-		return []Outcome{s.commit(false).deployPartly(step != Refused, step != Atomic && s.RegistryMayRefuse())}
+	case Refused:
+		return s.commit(false).deployUnresolved()
+	case Partial:
+		return []Outcome{s.commit(false).deployPartly()}
+	case Late:
+		return []Outcome{s.commit(false).deployFused()}
+	case LateSetting:
+		return []Outcome{s.deployFused()}
 	case Again, Clone: // rule 3: the computer makes no difference
 		return []Outcome{s.deploy()}
 	case BareClone: // rule 5: the deploy keeps the files that run, or is refused
-		refused := s.ends(false)
-		refused.Names = []string{"--allow-empty"}
-		return []Outcome{s.deploy(), refused}
+		return []Outcome{s.deploy(), s.refuse("--allow-empty")}
 	case Interrupt: // rule 7: once something has changed, the client is not needed
 		o := s.commit(false).deploy()
 		o.Succeeds = nil
@@ -70,8 +82,8 @@ func (s State) After(step Step) []Outcome {
 		return []Outcome{o}
 	case Two:
 		return s.deployTwo()
-	case Docker:
-		return []Outcome{s.deployByDocker()}
+	case Docker, DockerBad:
+		return []Outcome{s.deployByDocker(step == DockerBad)}
 	case Rollback:
 		return s.rollBack()
 	case Restart, Scale, Maintenance, Rotate:

@@ -23,6 +23,8 @@ type checkout struct {
 	Shared string
 	// Folders adds the service blog.
 	Folders bool
+	// Fuse names a file in Shared. Once that exists, web crashes.
+	Fuse string
 	// bare leaves out the folder that git ignores.
 	bare bool
 }

@@ -28,16 +28,21 @@ func (o *observer) judge(ctx context.Context, from model.State, step model.Step,
 	idle := func() error { return o.checkIdle(ctx) }
 
 	// Only a release that has reported its success must be there already.
-	waits := slices.Contains([]model.Step{model.Deploy, model.Again, model.Atomic, model.Refused, model.RefusedAtomic, model.Clone, model.Two, model.Rollback}, step)
+	isDeploy := slices.Contains([]model.Step{model.Deploy, model.Again, model.Refused, model.Partial, model.Clone, model.BareClone, model.Two}, step)
+	succeeded := len(typed) > 0 && typed[len(typed)-1].succeeded
 	limit := settleTime
-	if !waits || !typed[len(typed)-1].succeeded {
+	if waits := isDeploy || step == model.Rollback; !waits || !succeeded {
 		limit = patience / 3
 		err = o.await(patience, idle)
 	}
 	if err = errors.Join(err, o.await(limit, compare), o.await(patience, idle)); err != nil {
 		return from, err
 	}
-	time.Sleep(o.Linger)
+	linger := o.Linger
+	if isWatched := isDeploy || step == model.Docker || slices.Contains(model.LateSteps(), step); isWatched && succeeded {
+		linger += o.Watch
+	}
+	time.Sleep(linger)
 	if err = o.await(settleTime, compare); err != nil {
 		return from, fmt.Errorf("the outcome has not lasted: %w", err)
 	}

@@ -3,6 +3,7 @@ package ruletest
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"net/http"
@@ -100,15 +101,42 @@ func (o *observer) checkIdle(ctx context.Context) error {
 			return fmt.Errorf("the update of %s does not end", s.Spec.Name)
 		}
 	}
-	type release struct{ Outcome string }
-	var history struct{ Releases []release }
-	if err := o.get(ctx, "/skep/stacks/shop/releases", &history); err != nil {
+	all, err := o.releases(ctx)
+	if slices.ContainsFunc(all, func(r release) bool { return r.Outcome == "deploying" }) {
+		return fmt.Errorf("a release does not end: %v", all)
+	}
+	return err
+}
+
+// awaitFailure calls cause, and waits until the history shows the release that was the last before it as failed.
+func (o *observer) awaitFailure(ctx context.Context, cause func() error) error {
+	before, err := o.releases(ctx)
+	if err != nil || len(before) == 0 {
+		return errors.Join(errors.New("the stack has no history"), err)
+	}
+	if err = cause(); err != nil {
 		return err
 	}
-	if slices.Contains(history.Releases, release{Outcome: "deploying"}) {
-		return fmt.Errorf("a release does not end: %v", history.Releases)
-	}
-	return nil
+	want := release{Number: before[len(before)-1].Number, Outcome: "failed"}
+	return o.await(patience, func() error {
+		now, readErr := o.releases(ctx)
+		if !slices.Contains(now, want) {
+			return errors.Join(fmt.Errorf("release %d is not marked as failed: %v", want.Number, now), readErr)
+		}
+		return nil
+	})
+}
+
+type release struct {
+	Number  int
+	Outcome string
+}
+
+// releases returns the stack's history, oldest first.
+func (o *observer) releases(ctx context.Context) ([]release, error) {
+	var history struct{ Releases []release }
+	err := o.get(ctx, "/skep/stacks/shop/releases", &history)
+	return history.Releases, err
 }
 
 func (o *observer) get(ctx context.Context, path string, reply any) error {

@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	deployLine       = "skep stack deploy --detach=false shop"
+	deployLine       = "skep stack deploy shop"
 	maintenanceLabel = "skep.http.maintenance"
 	maintenanceText  = "back-soon"
 	blogPort         = 9001
@@ -43,19 +43,19 @@ func (op *operator) checkout(f model.Files) checkout {
 
 // take takes a step from the state s. It returns the commands whose exit codes the model predicts.
 func (op *operator) take(ctx context.Context, step model.Step, s model.State) ([]*command, error) {
-	next := op.checkout(model.Files{Version: s.Commits + 1, Bad: step == model.Bad})
+	next := op.checkout(model.Files{Version: s.Commits + 1, Bad: step == model.Bad || step == model.DockerBad})
 	last := op.checkout(s.Checkout)
 	dir, line := op.laptop(), deployLine
 	var err error
 	switch step {
 	case model.Deploy, model.Bad:
 		err = next.write(dir)
-	case model.Atomic, model.Refused, model.RefusedAtomic:
+	case model.Refused, model.Partial:
 		err = next.write(dir)
-		if step != model.Refused {
-			line = "skep stack deploy --atomic shop"
+		if step == model.Partial {
+			line = "skep stack deploy --atomic=false shop"
 		}
-		op.world.Refuse(step != model.Atomic && s.RegistryMayRefuse())
+		op.world.Refuse(s.RegistryMayRefuse())
 		defer op.world.Refuse(false)
 	case model.Again:
 		err = last.write(dir)
@@ -67,10 +67,14 @@ func (op *operator) take(ctx context.Context, step model.Step, s model.State) ([
 		last.bare = true
 		dir = filepath.Join(op.Checkouts, "bare")
 		err = last.write(dir)
-	case model.Docker:
+	case model.Docker, model.DockerBad:
 		dir = filepath.Join(op.Checkouts, "ci")
 		err = op.buildInCI(ctx, dir, next)
 		line = "docker stack deploy --detach -c ci.yml shop"
+	case model.Late:
+		return op.deployFused(ctx, next, s.Fuses+1)
+	case model.LateSetting:
+		return op.deployFused(ctx, last, s.Fuses+1)
 	case model.Two:
 		return op.deployTwo(ctx, next)
 	case model.Interrupt:
@@ -117,6 +121,24 @@ func (op *operator) buildInCI(ctx context.Context, dir string, c checkout) error
 		return errors.New("the build has failed")
 	}
 	return nil
+}
+
+// deployFused deploys a checkout with a fuse, and blows that once the deploy has succeeded and visitors get its version.
+// It returns when the leader has noticed.
+func (op *operator) deployFused(ctx context.Context, c checkout, fuse int) ([]*command, error) {
+	c.Fuse = fmt.Sprint("fuse-", fuse)
+	if err := c.write(op.laptop()); err != nil {
+		return nil, err
+	}
+	typed := []*command{op.run(ctx, op.laptop(), deployLine)}
+	if !typed[0].succeeded {
+		return typed, nil
+	}
+	deployed := model.State{Stack: model.Stack{Web: model.Service{Version: c.Version, Replicas: model.WebReplicas}}}
+	if err := op.await(settleTime, func() error { return op.seen.checkSite(deployed) }); err != nil {
+		return nil, err
+	}
+	return typed, op.seen.awaitFailure(ctx, func() error { return os.WriteFile(filepath.Join(op.Shared, c.Fuse), nil, 0o644) })
 }
 
 // duringMigration deploys a checkout, and keeps its migration running while it calls f. It returns the ended deploy.

@@ -16,7 +16,7 @@ func (s Sequence) String() string { return strings.Trim(fmt.Sprint([]model.Step(
 
 // Parse reads the text of a sequence.
 func Parse(text string) (s Sequence, err error) {
-	known := Sequence(slices.Concat(model.Steps(), model.FolderSteps()))
+	known := Sequence(slices.Concat(model.Steps(), model.LateSteps(), model.FolderSteps()))
 	for i, line := range strings.Split(text, "\n") {
 		line, _, _ = strings.Cut(line, "#")
 		for word := range strings.FieldsSeq(line) {
@@ -36,6 +36,7 @@ func Parse(text string) (s Sequence, err error) {
 // something to act on.
 func Draw(seed uint64, length int, folders bool) Sequence {
 	bag := append(model.Steps(), model.Deploy, model.Again, model.Rollback, model.Rollback)
+	bag = append(bag, model.LateSteps()...)
 	if folders {
 		bag = append(bag, model.FolderSteps()...)
 	}
@@ -43,8 +44,13 @@ func Draw(seed uint64, length int, folders bool) Sequence {
 	s := Sequence{model.Deploy}
 	for len(s) < length {
 		step := bag[rng.IntN(len(bag))]
+		last, isCustomised := s[len(s)-1], slices.Contains(s, model.Customise)
 		switch isEarly := len(s) < length*2/3; {
-		case s[len(s)-1] == model.Remove:
+		case slices.Contains(model.LateSteps(), last) && (isCustomised || step != model.Deploy):
+			step = model.Rollback
+		case isCustomised && (last == model.Remove || step == model.Two || step == model.Interrupt):
+			step = model.Partial // these steps need a deploy that is not refused
+		case last == model.Remove:
 			step = model.Deploy
 		case step == model.Customise && isEarly: // no edit of the theme arrives after it
 			step = model.Upload

@@ -64,6 +64,8 @@ type Config struct {
 	Target string
 	// Poll is the time between two looks. Linger is how long after an outcome the walk checks that it has lasted.
 	Poll, Linger time.Duration
+	// Watch is added to Linger after a deploy that has exited with 0, for the time in which the leader may still undo it.
+	Watch time.Duration
 	// Log takes the steps, and the commands with their output.
 	Log io.Writer
 }

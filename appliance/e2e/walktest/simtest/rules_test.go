@@ -55,6 +55,7 @@ func simulateRules(t *testing.T, c ruletest.Config, steps ruletest.Sequence) (er
 		c.Checkouts = w.dir
 		c.Poll = 2 * time.Second
 		c.Linger = 15 * time.Second
+		c.Watch = 5 * time.Minute
 		must(t, os.Mkdir(c.Shared, 0o755))
 		err = ruletest.Walk(t.Context(), shopWorld{w, w.machines["m1"]}, c, steps)
 	})

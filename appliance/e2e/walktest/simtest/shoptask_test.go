@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
+	"strings"
 	"time"
 
 	"skep/exec/taskerr"
@@ -50,7 +51,8 @@ func (c shopTask) Start(ctx context.Context) error {
 			return nil
 		}
 	case "web":
-		if image.bad {
+		fuse := c.fuse()
+		if image.bad || c.p.w.isBlown(fuse) {
 			box.stop(1)
 			return &taskerr.ExitError{Code: 1}
 		}
@@ -58,9 +60,38 @@ func (c shopTask) Start(ctx context.Context) error {
 		box.mu.Lock()
 		box.page = has
 		box.mu.Unlock()
+		if fuse != "" {
+			go crashWith(box, fuse)
+		}
 	}
 	c.p.w.report("task %s %s", c.task.ID, has)
 	return nil
+}
+
+// fuse returns the name of the file that makes the task crash, if it has one.
+func (c shopTask) fuse() string {
+	for _, variable := range c.given.Revision.Spec.ContainerSpec.Env {
+		if name, ok := strings.CutPrefix(variable, "FUSE="); ok {
+			return name
+		}
+	}
+	return ""
+}
+
+func (w *world) isBlown(fuse string) bool {
+	_, err := os.Stat(filepath.Join(w.shared(), fuse))
+	return fuse != "" && err == nil
+}
+
+func crashWith(c *container, fuse string) {
+	for ended, _ := c.outcome(); !c.w.isBlown(fuse); {
+		select {
+		case <-ended:
+			return
+		case <-time.After(time.Second):
+		}
+	}
+	c.stop(1)
 }
 
 func (c shopTask) secret(file string) []byte {

@@ -38,6 +38,9 @@ services:
     image: <%.Registry%>/web
     command: [sh, /walk/task.sh, web]
     secrets: [key, password]
+    <%- if .Fuse%>
+    environment: {TASK: "{{.Task.ID}}", FUSE: <%.Fuse%>}
+    <%- end%>
     depends_on: {migrate: {condition: service_completed_successfully}}
     deploy:
       replicas: 3

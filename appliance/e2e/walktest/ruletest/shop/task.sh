@@ -23,11 +23,15 @@ worker)
 	;;
 web)
 	[ "${BAD:?}" = false ] || exit 1
+	[ ! -e "/walk/${FUSE:-none}" ] || exit 1
 	has="$has key=$(cat /run/secrets/key) password=$(cat /run/secrets/password)"
 	mkdir /site
 	printf %s "$has" >/site/index.html
 	report "task $TASK $has"
-	exec httpd -f -p 8080 -h /site
+	[ -n "${FUSE:-}" ] || exec httpd -f -p 8080 -h /site
+	httpd -p 8080 -h /site
+	until [ -e "/walk/$FUSE" ]; do sleep 0.2; done
+	exit 1
 	;;
 blog)
 	mkdir -p /site/cgi-bin
