@@ -18,9 +18,14 @@ of_stacks() {
 # Each new task of the service nameless gets another anonymous volume.
 without_anonymous() { grep -vE '^[0-9a-f]{64} '; }
 
+# These services have a route and name no failure action. The release showed its default for them, which was to pause.
+with_rollback() {
+	sed -E '/^\w+ \{"Name":"(wiki_web|blog_door|blog_web|shop_till|forum_web)"/s/("UpdateConfig":\{[^}]*"FailureAction":)"pause"/\1"rollback"/'
+}
+
 # compare NAME: prints the differences between NAME.txt and the node. It leaves out the last section of THIRD.txt: the
 # revisions of a node file belong to its path, and the test's node has its file elsewhere.
-compare() { "list_$1" | diff <(sed '/^# node files$/,$d' "$1.txt") -; }
+compare() { "list_$1" | diff <(sed '/^# node files$/,$d' "$1.txt" | if [ "$1" = HELD ]; then with_rollback; else cat; fi) -; }
 
 list_HELD() {
 	local name labels
