@@ -18,7 +18,8 @@ func (w *walk) problems() ([]problem, error) { return get[[]problem](w, w.desk, 
 func (w *walk) naming(names ...string) []problem {
 	all, _ := w.problems() // a status that does not answer names nothing
 	return slices.DeleteFunc(all, func(p problem) bool {
-		ofThePast := p.Kind == "volume-failed-over"                                    // it stands for a day, and would excuse any fault meanwhile
+		// These stand for a day, and would excuse any fault meanwhile.
+		ofThePast := p.Kind == "volume-failed-over" || strings.HasSuffix(p.Kind, "rolled-back")
 		onPurpose := p.Kind == "volume-shrinks" && strings.Contains(p.What, "_spool ") // the writers empty it
 		ofTheFuture := p.Kind == "volume-unprotected" || p.Kind == "backup-on-same-disk"
 		return ofThePast || onPurpose || ofTheFuture || !slices.ContainsFunc(names, func(name string) bool { return strings.Contains(p.String(), name) })
