@@ -56,3 +56,7 @@ func (hostFacts) Version(context.Context) (system.VersionResponse, error) {
 func (noImages) HoldersOf(string) (nodes []string, inRegistry bool) { return nil, false }
 
 func (noImages) Complete() bool { return true }
+
+func (noImages) History(context.Context, string) ([]image.HistoryResponseItem, error) {
+	return nil, nil
+}
