@@ -1,0 +1,3 @@
+FROM localhost:1/python
+WORKDIR /app
+COPY *.py ./
