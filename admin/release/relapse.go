@@ -35,8 +35,7 @@ func (r relapse) exists() bool { return r.proof > 0 }
 // their database, as with a pool of stale connections, and so are no evidence.
 func (s State) relapseOf(r *object.Release, step *object.ReleaseStep, now time.Time) relapse {
 	live := s.Service(step.Name)
-	isServer := live != nil && live.JobStatus == nil && !step.Completed
-	if !isServer {
+	if live == nil {
 		return relapse{}
 	}
 	calm := s.calmSince(r, step, now)
@@ -46,7 +45,7 @@ func (s State) relapseOf(r *object.Release, step *object.ReleaseStep, now time.T
 		failsRoute := hasRoutes(step.Spec) && step.MustAnswer && t.servesNothing()
 		return t.RunningSince.Before(calm) || !failsRoute && t.Reason != object.ReasonUnhealthy
 	}
-	if !found.exists() && len(running) > 0 && !slices.ContainsFunc(running, mayWork) {
+	if !found.exists() && live.JobStatus == nil && len(running) > 0 && !slices.ContainsFunc(running, mayWork) {
 		found = errorsOf(running[0], now)
 	}
 	if found.exists() && !sameCode(live.Spec, *step.Spec) {
@@ -69,6 +68,9 @@ func errorsOf(t Task, now time.Time) relapse {
 // crashLoop returns the relapse of a service whose tasks since calm have crashed, and of which none stays up.
 func (s State) crashLoop(step *object.ReleaseStep, calm, now time.Time) relapse {
 	live := s.Service(step.Name)
+	if live == nil || live.JobStatus != nil || step.Completed || s.wantedTasks(live) == 0 {
+		return relapse{} // it is not meant to run
+	}
 	t := groupTasks(live, s.tasksOf(live), 0)
 	crashes := slices.DeleteFunc(t.crashed, func(t Task) bool {
 		isByDesign := !t.died() && !hasPorts(step.Spec) // many workers exit with 0 after some time or some jobs
@@ -97,16 +99,15 @@ func (s State) calmSince(r *object.Release, step *object.ReleaseStep, now time.T
 	for i := range r.Steps {
 		other := &r.Steps[i]
 		live := s.Service(other.Name)
-		if live == nil || other == step || other.Fails || object.IsJob(live.Spec.Mode) || other.Completed || s.wantedTasks(live) == 0 {
-			continue
-		}
+		shouldRun := live != nil && live.JobStatus == nil && !other.Completed && !other.Fails && s.wantedTasks(live) > 0
 		mayBeDatabase := !other.Changes() && slices.Contains(s.Writers, other.Name)
-		if !mayBeDatabase && !slices.Contains(waitsFor(r.Stack, step.Spec), other.Name) {
+		mayBeNeeded := mayBeDatabase || slices.Contains(waitsFor(r.Stack, step.Spec), other.Name)
+		if other == step || !shouldRun || !mayBeNeeded {
 			continue
 		}
 		up := now
 		for _, t := range s.tasksOf(live) {
-			if t.works() && t.RunningSince.Before(up) {
+			if t.runs() && t.RunningSince.Before(up) {
 				up = t.RunningSince
 			}
 		}

@@ -155,7 +155,9 @@ func (s *suspect) endTrial() {
 // Visitors have used the release for a while, so the data may no longer suit the old code.
 func (s State) wayBack(r *object.Release, step *object.ReleaseStep) (old *object.ReleaseStep, obstacle string) {
 	for _, other := range decidingSteps(r) {
-		isMigration := other.Completed && !other.Skips || other.Spec.Labels[labelspec.PreDeploy] != ""
+		live := s.Service(other.Name)
+		isJob := other.Completed && !other.Skips || live != nil && s.actsAsJob(live) // a trial would run it again
+		isMigration := isJob || other.Spec.Labels[labelspec.PreDeploy] != ""
 		switch {
 		case !other.Changes():
 		case isMigration:

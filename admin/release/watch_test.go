@@ -176,3 +176,16 @@ func TestRule11_TheWatchUndoesOnlyABadRelease(t *testing.T) {
 		})
 	}
 }
+
+func TestRelapse_NotOfAServiceThatWasScaledToZero(t *testing.T) {
+	spec := specOf("app", "1")
+	r, state := succeeded(1, spec), stateOf(spec)
+	state.setTasks("s_app", "failed")
+	if !state.relapseOf(r, &r.Steps[0], time.Now()).exists() {
+		t.Error("a crash without a restart is no relapse")
+	}
+	state.Services[0].Spec.Mode.Replicated = &swarm.ReplicatedService{Replicas: new(uint64(0))}
+	if state.relapseOf(r, &r.Steps[0], time.Now()).exists() {
+		t.Error("it is a relapse without replicas")
+	}
+}

@@ -256,16 +256,16 @@ func (c *Controller) watchPorts(ctx context.Context, config *container.Config) (
 		d.probes = append(d.probes, d.checks...)
 		c.heard.probe.response = cmp.Or(c.heard.probe.response, object.RespondsWell)
 	}
-	// An error must not stay in the status after its cause, such as the outage of a database, is over.
-	hasRelapsed := c.heard.probe.hasServed && response > object.RespondsWell
-	if isYoung || hasRelapsed {
+	// An error must not stay in the status after its cause, such as a missing migration, is gone.
+	mayRecover := response.IsError() || c.heard.probe.hasServed && response == object.RespondsNot
+	if isYoung || mayRecover {
 		response = c.heard.probe.next(ctx, ServingContainer{PID: pid, Within: c.x.Within}, &d, open)
 	}
 	if news = c.announce(&d, open, response); news != nil {
 		return nil, news
 	}
 	switch {
-	case hasRelapsed:
+	case mayRecover:
 		return time.After(min(watchFirst+age/20, errorInterval)), nil
 	case c.heard.serving.LacksPorts(), isYoung && response != object.NotAsked && !c.heard.probe.isDone():
 		return time.After(min(watchFirst+age/20, watchLast)), nil

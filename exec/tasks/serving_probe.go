@@ -17,9 +17,12 @@ import (
 // stallTime is how much longer than usual a request may wait, before a task that has responded counts as silent again.
 const stallTime = 2 * time.Second
 
-// errorInterval is the time between requests to a container that has responded well, and no longer does. The leader may
-// roll its release back for that, so it must soon hear of a recovery.
-const errorInterval = 5 * time.Second
+// errorInterval is the time between looks at a container that responds with errors. The leader may fail its release for
+// them, so it must soon hear of a recovery. longestPause limits the time between requests to one that never did better.
+const (
+	errorInterval = 5 * time.Second
+	longestPause  = 20 * time.Second
+)
 
 // prober asks a container until it responds well, and a new one for a while after that. Some programs respond once and
 // then hang, as when a placeholder hands the port over. Others fail after minutes, while the leader watches their release.
@@ -116,7 +119,7 @@ func (p *prober) record(result probeResult) {
 		pause = time.Second
 	case p.response.IsError() && p.response != object.RespondsUnavailable: // a program that warms up should get its visitors soon
 		p.rounds++
-		pause = time.Duration(p.rounds) * checkInterval
+		pause = min(time.Duration(p.rounds)*checkInterval, longestPause)
 	default:
 		p.rounds++
 		pause = min(time.Duration(p.rounds*p.rounds)*listenFirst, time.Second)

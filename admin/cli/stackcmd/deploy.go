@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/distribution/reference"
 	"github.com/docker/cli/cli/command"
@@ -103,6 +104,8 @@ func (d *deployer) prepare(cmd *cobra.Command, s target, o compose.Options, proj
 	if d.build && len(project.Builds) > 0 {
 		first = skipImages // some of them do not exist yet
 	}
+	stop := d.explainWait(cmd, "the registries and the nodes, to check the images and the mounts")
+	defer stop()
 	p, err := s.prepare(ctx, o, first)
 	if err != nil {
 		return nil, err
@@ -114,6 +117,7 @@ func (d *deployer) prepare(cmd *cobra.Command, s target, o compose.Options, proj
 	if err != nil {
 		return nil, err
 	}
+	stop() // a build prints its own progress
 	ofBuilds, err := d.buildAll(ctx, p.checkout, project)
 	if err != nil {
 		return nil, err
@@ -129,6 +133,14 @@ func (d *deployer) prepare(cmd *cobra.Command, s target, o compose.Options, proj
 	always, _ := p.Warnings.Split() // the server knows which of the others are new
 	d.last = slices.Concat(always.Texts(), p.folders.Withheld, p.folders.Remedies)
 	return p, nil
+}
+
+// explainWait says what the command is waiting for, unless stop is called soon.
+func (d *deployer) explainWait(cmd *cobra.Command, what string) (stop func() bool) {
+	if isSet(cmd, "quiet") {
+		return func() bool { return false }
+	}
+	return time.AfterFunc(quietTime, func() { fmt.Fprintln(d.docker.Out(), "Waiting for", what) }).Stop
 }
 
 // isSet returns the value of a boolean flag of Docker's command.
@@ -173,7 +185,9 @@ func (d *deployer) deploy(cmd *cobra.Command, o compose.Options, p *prepared) er
 	if err = p.folders.Send(ctx, d.docker, objects.Services); err != nil {
 		return err
 	}
+	stop := d.explainWait(cmd, "the registries, to look up the tags of the images")
 	reply, err := p.server.submit(ctx, p.Name, req, objects, p.checkedSteps)
+	stop()
 	if err != nil {
 		d.warn(once.Texts()...) // one of them may be the cause
 		return fmt.Errorf("no service is changed: %w", p.folders.Explain(err))

@@ -295,7 +295,8 @@ func (f *follower) show(r api.Release) error {
 		if f.detach {
 			isOfInterest = isUnsent(s)
 		}
-		isNews := s.Action != object.StepKeep && s.State != before.State && s.State != "" && !f.waitsForUs(s)
+		isStored := r.Number != 0 // or else no service changes, and the command waits only for those that fail
+		isNews := (s.Action != object.StepKeep || !isStored) && s.State != before.State && s.State != "" && !f.waitsForUs(s)
 		if isNews && isOfInterest && !f.quiet {
 			fmt.Fprintln(f.docker.Out(), progressLine(s))
 			f.printedStates = append(f.printedStates, progressLine(s))

@@ -16,7 +16,7 @@ import { changed, fetched, sorted, swarm } from './swarm.js';
  * @typedef {{Name: string, Action: string, Image?: string, Sent: boolean, State?: string, Fails?: boolean}} Step
  * @typedef {{Number: number, By?: string, Created: string, Origin?: number, Services: Step[] | null, Outcome: string, Error?: string,
  *   Commit?: string, Withheld?: string[], Recorded?: boolean, Lost?: string}} Release
- * @typedef {{Releases: Release[], Previous: number, Since?: {Name: string, Action: string}[], NotStored?: string}} History
+ * @typedef {{Releases: Release[], Previous: number, RolledBack?: number, Since?: {Name: string, Action: string}[], NotStored?: string}} History
  */
 
 /** @type {Record<string, string>} */
@@ -80,7 +80,7 @@ function linkTo(name) {
  * lastRelease shows the progress or the verdict of the last release, and what was changed since.
  * @param {History} history
  */
-export function lastRelease({ Releases, Since }) {
+export function lastRelease({ Releases, RolledBack, Since }) {
   const r = Releases.at(-1);
   if (!r) return null;
   const steps = (r.Services ?? []).filter((step) => r.Outcome === 'deploying' && step.State && (step.Action !== 'keep' || step.Fails));
@@ -89,6 +89,7 @@ export function lastRelease({ Releases, Since }) {
       h('p', h('b', `Release ${r.Number}`), r.Origin && ` (rollback to ${r.Origin})`, ' ', outcome(r), ' ', h('small', r.By && `by ${r.By}, `, when(new Date(r.Created)))),
       steps.map((step) => h('p.step', { key: step.Name }, linkTo(step.Name), h(step.Fails ? 'span.reason' : 'span', step.State))),
       r.Withheld?.map((text) => h('p.warning', { key: text }, text)),
+      RolledBack ? failure(`Release ${RolledBack} was rolled back automatically: ${Releases.find((each) => each.Number === RolledBack)?.Error}`) : null,
       failure(r.Error)),
     Since && h('p.warning', `Changed by hand since release ${r.Number}: ${byHand(Since)}.`),
   ];

@@ -73,7 +73,7 @@ func (a *API) updatedDataStores(ctx context.Context, s *store.Snapshot, r *objec
 		if err != nil || !mayChange || object.IsJob(live.Spec.Mode) || len(swarmapi.DataPlaces(s, &live.Spec)) == 0 {
 			continue
 		}
-		if a.Services.IsDataStore(ctx, object.ImageOf(&live.Spec.TaskTemplate), live.Auth) {
+		if swarmapi.ListenedAsDataStore(s, live) || a.Services.IsDataStore(ctx, object.ImageOf(&live.Spec.TaskTemplate), live.Auth) {
 			names = append(names, step.Name)
 		}
 	}

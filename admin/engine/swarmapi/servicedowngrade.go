@@ -45,15 +45,22 @@ func MayHaveConverted(s *store.Snapshot, svc *object.Service, old *swarm.Service
 	return false
 }
 
-// downgradeStep refuses the automatic rollback of a data store's upgrade. It cannot wait for a lookup of the image, so
-// it recognises a data store by the ports on which its tasks have listened.
+// ListenedAsDataStore reports whether a task of a service has listened on the port of a data store. Unlike the image,
+// that is known without asking a node.
+func ListenedAsDataStore(s *store.Snapshot, svc *object.Service) bool {
+	for t := range s.Tasks.By(store.ByService, svc.ID) {
+		if datastore.Listens(t.Served.Ports) || t.Await != nil && datastore.Listens(t.Await.TCP) {
+			return true
+		}
+	}
+	return false
+}
+
+// downgradeStep refuses the automatic rollback of a data store's upgrade.
 func downgradeStep() pipeline.Step {
 	return pipeline.Step{For: pipeline.AutoRollback, Apply: func(_ context.Context, c *pipeline.Change, _ *store.Tx) error {
-		for t := range c.State.Tasks.By(store.ByService, c.Old.ID) {
-			isDataStore := datastore.Listens(t.Served.Ports) || t.Await != nil && datastore.Listens(t.Await.TCP)
-			if isDataStore && MayHaveConverted(c.State, c.Old, c.Spec) {
-				return fmt.Errorf("its new image may have begun to convert its data. If it has not, run 'skep service rollback %s'", c.Spec.Name)
-			}
+		if ListenedAsDataStore(c.State, c.Old) && MayHaveConverted(c.State, c.Old, c.Spec) {
+			return fmt.Errorf("its new image may have begun to convert its data. If it has not, run 'skep service rollback %s'", c.Spec.Name)
 		}
 		return nil
 	}}

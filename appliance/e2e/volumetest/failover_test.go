@@ -111,7 +111,7 @@ func (w standing) avoidHome() (home *nodetest.Node, others []*nodetest.Node) {
 	return home, others
 }
 
-// partition cuts the home off from the other nodes, but not from a client, which goes on writing there.
+// partition cuts the home off from the other nodes, but not from a client, which continues writing there.
 func (w standing) partition() {
 	w.tb.Helper()
 	home, others := w.avoidHome()
