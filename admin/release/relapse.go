@@ -1,6 +1,7 @@
 package release
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -96,12 +97,13 @@ func (s State) crashLoop(step *object.ReleaseStep, calm, now time.Time) relapse 
 // calmSince returns since when the services that a step's service may need have run without a break. It is zero if they
 // have since the end of the release. Besides its dependencies, they are the unchanged services with data.
 func (s State) calmSince(r *object.Release, step *object.ReleaseStep, now time.Time) (calm time.Time) {
-	for i := range r.Steps {
-		other := &r.Steps[i]
-		live := s.Service(other.Name)
-		shouldRun := live != nil && live.JobStatus == nil && !other.Completed && !other.Fails && s.wantedTasks(live) > 0
-		mayBeDatabase := !other.Changes() && slices.Contains(s.Writers, other.Name)
-		mayBeNeeded := mayBeDatabase || slices.Contains(waitsFor(r.Stack, step.Spec), other.Name)
+	for i := range s.Services {
+		live := &s.Services[i]
+		name := live.Spec.Name
+		other := cmp.Or(r.Step(name), &object.ReleaseStep{Action: object.StepLeave})
+		shouldRun := live.JobStatus == nil && !other.Completed && !other.Fails && s.wantedTasks(live) > 0
+		mayBeDatabase := !other.Changes() && slices.Contains(s.Writers, name)
+		mayBeNeeded := mayBeDatabase || slices.Contains(waitsFor(r.Stack, step.Spec), name)
 		if other == step || !shouldRun || !mayBeNeeded {
 			continue
 		}

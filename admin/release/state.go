@@ -35,7 +35,8 @@ type State struct {
 	// Rotated has the IDs of the secret versions that the services got from "secret update".
 	Rotated map[string]bool
 	// Writers has the names of the services that write to a volume or a directory, and DataStores those among them that
-	// are data stores, and that the last release updates. Only the leader fills them in.
+	// are data stores, and that the last release updates. Only the leader fills them in. For a watch, it adds the data
+	// stores of other stacks that this one can reach.
 	Writers, DataStores []string
 }
 

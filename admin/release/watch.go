@@ -56,8 +56,8 @@ type suspect struct {
 }
 
 // Watch returns when the time is up, or r has turned out to be bad. In the second case r has failed, and keeps Atomic
-// only if it is to be rolled back.
-func (w *Watcher) Watch(ctx context.Context, r *object.Release) error {
+// only if it is to be rolled back. alsoBad has the earlier releases that had the same fault.
+func (w *Watcher) Watch(ctx context.Context, r *object.Release) (alsoBad []*object.Release, _ error) {
 	suspects := map[string]*suspect{}
 	defer func() {
 		for _, s := range suspects {
@@ -69,9 +69,14 @@ func (w *Watcher) Watch(ctx context.Context, r *object.Release) error {
 	for now := time.Now(); now.Before(end) || hasOpenTrial(suspects) && now.Before(end.Add(ready.DefaultLimit)); now = time.Now() {
 		state, err := w.Look(ctx)
 		if err != nil {
-			return err
+			return nil, err
 		}
-		for _, step := range decidingSteps(r) {
+		for i := range r.Steps {
+			step := &r.Steps[i]
+			releases := state.sinceChange(r, step)
+			if len(releases) == 0 {
+				continue
+			}
 			found, s := state.relapseOf(r, step, now), suspects[step.Name]
 			switch {
 			case !found.exists() && s != nil:
@@ -79,15 +84,38 @@ func (w *Watcher) Watch(ctx context.Context, r *object.Release) error {
 				delete(suspects, step.Name)
 			case found.exists() && s == nil:
 				suspects[step.Name] = &suspect{since: now}
-			case found.exists() && w.convicts(ctx, r, step, state, s, found):
-				return nil
+			case found.exists() && w.convicts(ctx, releases, step, state, s, found):
+				return releases[:len(releases)-1], nil
 			}
 		}
 		if err = pace.Pause(ctx, watchInterval); err != nil {
-			return err
+			return nil, err
 		}
 	}
 	r.Atomic = false
+	return nil, nil
+}
+
+// sinceChange returns the releases from the one that changed a service up to r, or nil if the service is not watched.
+// A deploy of another service must not end the watch of the deploy just before it.
+func (s State) sinceChange(r *object.Release, step *object.ReleaseStep) []*object.Release {
+	if step.Spec == nil {
+		return nil
+	}
+	if !step.Bystander {
+		return []*object.Release{r}
+	}
+	history := s.upTo(r)
+	for i, each := range slices.Backward(history) {
+		wasWatched := each.Outcome == object.Succeeded && !each.IsRollback() && !each.IsRecorded() && r.Ended.Sub(each.Ended) < WatchTime
+		earlier := each.Step(step.Name)
+		if !wasWatched || earlier == nil {
+			break
+		}
+		if earlier.Changes() && !earlier.Bystander {
+			return history[i:]
+		}
+	}
 	return nil
 }
 
@@ -104,9 +132,10 @@ func hasOpenTrial(suspects map[string]*suspect) bool {
 	return false
 }
 
-// convicts continues the trial for a service with a relapse. If the release is to blame, it records that in r.
-func (w *Watcher) convicts(ctx context.Context, r *object.Release, step *object.ReleaseStep, state State, s *suspect, found relapse) bool {
-	old, obstacle := state.wayBack(r, step)
+// convicts continues the trial for a service with a relapse. If the releases are to blame, it records that in the last one.
+func (w *Watcher) convicts(ctx context.Context, releases []*object.Release, step *object.ReleaseStep, state State, s *suspect, found relapse) bool {
+	r := releases[len(releases)-1]
+	old, obstacle := state.wayBack(releases, step)
 	since := s.since
 	if obstacle == "" {
 		w.continueTrial(ctx, s, old)
@@ -115,6 +144,7 @@ func (w *Watcher) convicts(ctx context.Context, r *object.Release, step *object.
 	if since.IsZero() || time.Since(since) < found.proof || found.seen.Sub(since) < overlap {
 		return false
 	}
+	step.Bystander = false
 	step.Fails, step.State, step.Task = true, found.state, found.failedTask
 	consequence := "Its old version works"
 	if obstacle != "" {
@@ -153,8 +183,12 @@ func (s *suspect) endTrial() {
 
 // wayBack returns the step to which a rollback would return a service, or why the leader must leave that to a user.
 // Visitors have used the release for a while, so the data may no longer suit the old code.
-func (s State) wayBack(r *object.Release, step *object.ReleaseStep) (old *object.ReleaseStep, obstacle string) {
-	for _, other := range decidingSteps(r) {
+func (s State) wayBack(releases []*object.Release, step *object.ReleaseStep) (old *object.ReleaseStep, obstacle string) {
+	var steps []*object.ReleaseStep
+	for _, r := range releases {
+		steps = append(steps, decidingSteps(r)...)
+	}
+	for _, other := range steps {
 		live := s.Service(other.Name)
 		isJob := other.Completed && !other.Skips || live != nil && s.actsAsJob(live) // a trial would run it again
 		isMigration := isJob || other.Spec.Labels[labelspec.PreDeploy] != ""
@@ -166,7 +200,8 @@ func (s State) wayBack(r *object.Release, step *object.ReleaseStep) (old *object
 			return nil, "service " + other.Name + " may have changed the data in its volume"
 		}
 	}
-	if target := lastGood(s.upTo(r)[:len(s.upTo(r))-1]); target != nil {
+	history := s.upTo(releases[0])
+	if target := lastGood(history[:len(history)-1]); target != nil {
 		old = Whole(target, s.History).Step(step.Name)
 	}
 	if old == nil || old.Spec == nil || sameCode(*old.Spec, *step.Spec) {

@@ -96,7 +96,9 @@ func TestRule11_TheWatchUndoesOnlyABadRelease(t *testing.T) {
 	for name, tt := range map[string]struct {
 		now, old, db                         behaviour
 		isWorker, writes, migrates, isSingle bool
-		want                                 string
+		// isFollowed adds a release that changes nothing of the application.
+		isFollowed bool
+		want       string
 		// within is the latest time of a failure.
 		within time.Duration
 	}{
@@ -119,6 +121,8 @@ func TestRule11_TheWatchUndoesOnlyABadRelease(t *testing.T) {
 		"lost nodes":                           {now: fromAge(20*s, "lost"), old: ok, want: stays},
 		"a worker that exits by design":        {now: fromAge(20*s, "exit"), old: ok, isWorker: true, want: stays},
 		"one whose code for that is 3":         {now: fromAge(40*s, "crash"), old: fromAge(40*s, "crash"), isWorker: true, want: stays},
+		"a later release of another service":   {now: fromAge(40*s, "500"), old: ok, isFollowed: true, want: back, within: 90 * s},
+		"one of a database in another stack":   {now: stalePool, old: ok, db: during(60*s, 61*s, "crash"), isFollowed: true, want: stays},
 		"a service with a volume":              {now: fromAge(30*s, "crash"), writes: true, want: marked, within: 2 * time.Minute},
 		"a release with a migration":           {now: fromAge(30*s, "500"), migrates: true, want: marked, within: 80 * s},
 	} {
@@ -139,6 +143,13 @@ func TestRule11_TheWatchUndoesOnlyABadRelease(t *testing.T) {
 				r.Step("s_db").Action, r.Step("s_db").Bystander = object.StepKeep, true
 				state := stateOf(*r.Step("s_app").Spec, *r.Step("s_db").Spec)
 				state.History, state.Writers = []*object.Release{good, object.Copy(r)}, []string{"s_db"}
+				if tt.isFollowed {
+					r = object.Copy(r)
+					r.Number++
+					r.Steps = r.Steps[:1] // without the database
+					r.Steps[0].Action, r.Steps[0].Bystander = object.StepKeep, true
+					state.History = append(state.History, object.Copy(r))
+				}
 				if tt.writes {
 					state.Writers = append(state.Writers, "s_app")
 				}
@@ -163,8 +174,9 @@ func TestRule11_TheWatchUndoesOnlyABadRelease(t *testing.T) {
 						return &Trial{Task: func() Task { trial.advance(began); return trial.tasks[0] }, Stop: func() { trials-- }}, nil
 					},
 				}
-				if err := w.Watch(t.Context(), r); err != nil {
-					t.Fatal(err)
+				alsoBad, err := w.Watch(t.Context(), r)
+				if err != nil || (len(alsoBad) == 1) != (tt.isFollowed && tt.want == back) {
+					t.Fatal(err, alsoBad)
 				}
 				got := map[[2]bool]string{{true, true}: back, {true, false}: marked, {false, false}: stays}[[2]bool{r.Outcome == object.Failed, r.Atomic}]
 				took := time.Since(began)

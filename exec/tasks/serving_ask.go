@@ -24,6 +24,8 @@ const (
 	answerTimeout = 5 * time.Second
 	// probeTimeout is longer, because a home page may be slow, above all for its first visitor.
 	probeTimeout = time.Minute
+	// maxRedirects is how many a probe follows. It keeps no cookies, so a site may redirect it for ever.
+	maxRedirects = 3
 )
 
 // ServingContainer probes the container whose main process has the ID PID.
@@ -64,7 +66,7 @@ func (box ServingContainer) Connect(ctx context.Context, to netip.AddrPort) (pro
 func (box ServingContainer) Ask(ctx context.Context, at netip.Addr, c ServingCheck) (problem string) {
 	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
 	defer cancel()
-	status, _, err := box.get(ctx, at, c)
+	status, _, _, err := box.get(ctx, at, c)
 	switch {
 	case err != nil:
 		return fmt.Sprintf("does not respond to its HTTP check %s: %s", c.Path, cause(err))
@@ -79,7 +81,12 @@ func (box ServingContainer) Ask(ctx context.Context, at netip.Addr, c ServingChe
 func (box ServingContainer) Probe(ctx context.Context, at netip.Addr, c ServingCheck) object.Response {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
-	status, hasSpoken, err := box.get(ctx, at, c)
+	status, next, hasSpoken, err := box.get(ctx, at, c)
+	// Many sites only redirect from their root, to a login or a language.
+	for hops := 0; next != "" && hops < maxRedirects; hops++ {
+		c.Path = next
+		status, next, hasSpoken, err = box.get(ctx, at, c)
+	}
 	switch {
 	case err != nil && (!hasSpoken || ctx.Err() != nil):
 		return object.RespondsNot
@@ -107,8 +114,9 @@ func (c watchedConn) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// get sends a request and returns the status of its response. hasSpoken is set if the container has sent anything.
-func (box ServingContainer) get(ctx context.Context, at netip.Addr, c ServingCheck) (status int, hasSpoken bool, _ error) {
+// get sends a request and returns the status of its response. next is the path of a redirect to the same host.
+// hasSpoken is set if the container has sent anything.
+func (box ServingContainer) get(ctx context.Context, at netip.Addr, c ServingCheck) (status int, next string, hasSpoken bool, _ error) {
 	var hasRead atomic.Bool
 	to, scheme := netip.AddrPortFrom(at, c.Port), "http"
 	transport := &http.Transport{
@@ -134,7 +142,7 @@ func (box ServingContainer) get(ctx context.Context, at netip.Addr, c ServingChe
 	}
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, scheme+"://"+to.String()+c.Path, http.NoBody)
 	if err != nil {
-		return 0, false, err
+		return 0, "", false, err
 	}
 	req.Host = c.Host
 	req.Header.Set("User-Agent", "skep-check")
@@ -142,10 +150,14 @@ func (box ServingContainer) get(ctx context.Context, at netip.Addr, c ServingChe
 	req.Header.Set("X-Forwarded-Proto", "https")
 	resp, err := transport.RoundTrip(req)
 	if err != nil {
-		return 0, hasRead.Load(), err
+		return 0, "", hasRead.Load(), err
 	}
 	_ = resp.Body.Close()
-	return resp.StatusCode, true, nil
+	isRedirect := resp.StatusCode/100 == 3
+	if target, err := resp.Location(); isRedirect && err == nil && (target.Host == req.URL.Host || target.Hostname() == c.Host) {
+		next = target.RequestURI()
+	}
+	return resp.StatusCode, next, true, nil
 }
 
 // cause describes an error without its addresses. The source port differs in each attempt, and each new text in a task's

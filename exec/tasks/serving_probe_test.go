@@ -17,6 +17,16 @@ func TestProbe_TakesAnyRefusalForAResponse(t *testing.T) {
 			w.WriteHeader(code)
 		}
 	}
+	// leadsToError redirects to a location, at which it would fail.
+	leadsToError := func(location string) http.HandlerFunc {
+		return func(w http.ResponseWriter, r *http.Request) {
+			if r.URL.Path == "/" {
+				http.Redirect(w, r, location, http.StatusFound)
+			} else {
+				w.WriteHeader(http.StatusInternalServerError)
+			}
+		}
+	}
 	abort := func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }
 	for name, tt := range map[string]struct {
 		protocol         string
@@ -27,6 +37,9 @@ func TestProbe_TakesAnyRefusalForAResponse(t *testing.T) {
 		"not found":               {handler: status(404), want: object.RespondsWell},
 		"a password":              {handler: status(401), want: object.RespondsWell},
 		"a redirect":              {handler: status(302), want: object.RespondsWell},
+		"a redirect to an error":  {handler: leadsToError("/en"), want: object.RespondsWithError},
+		"one with the host":       {handler: leadsToError("https://shop.test/en"), want: object.RespondsWithError},
+		"one to another site":     {handler: leadsToError("https://login.test/en"), want: object.RespondsWell},
 		"maintenance":             {handler: status(503), want: object.RespondsUnavailable},
 		"an error":                {handler: status(500), want: object.RespondsWithError},
 		"no backend":              {handler: status(502), want: object.RespondsBadGateway},

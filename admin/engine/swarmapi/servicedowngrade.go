@@ -49,7 +49,7 @@ func MayHaveConverted(s *store.Snapshot, svc *object.Service, old *swarm.Service
 // that is known without asking a node.
 func ListenedAsDataStore(s *store.Snapshot, svc *object.Service) bool {
 	for t := range s.Tasks.By(store.ByService, svc.ID) {
-		if datastore.Listens(t.Served.Ports) || t.Await != nil && datastore.Listens(t.Await.TCP) {
+		if datastore.Listens(t.Served.Ports) {
 			return true
 		}
 	}

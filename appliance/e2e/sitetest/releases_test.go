@@ -20,7 +20,7 @@ func mistakes() []mistake {
 		{"a missing module", "web.py", "import shop", "import shop, missing"},
 		{"an exception in every request", "web.py", "    return [", "    return 1 / 0 + ["},
 		{"a column that no migration adds", "web.py", "SELECT version", "SELECT colour"},
-		{"a server that dies after four seconds", "web.py", "import shop", "import shop, os, threading; threading.Timer(4, os.kill, [os.getppid(), 9]).start()"},
+		{"a server that stops after four seconds", "web.py", "import shop", "import shop, os, threading; threading.Timer(4, os.kill, [os.getppid(), 15]).start()"},
 		{"a wrong host of the database", "compose.yaml", "gunicorn,", "env, DB_HOST=localhost, gunicorn,"},
 		{"a missing variable", "worker.py", "import shop", "import shop, os; os.environ['QUEUE']"},
 		{"a worker that crashes after three seconds", "worker.py", "time.sleep(1)", "time.sleep(3); raise OSError"},

@@ -74,6 +74,9 @@ func taskEndpoints(snap *store.Snapshot, t *object.Task, unserved bool) (out []w
 		if isIngress(snap, n.ID) {
 			e.Ports = append(meshPorts(t.Ports), routedPorts(rev)...)
 			early = standsIn && mayServeSome(t, rev)
+			if s == wire.EndpointActive && givesErrors(t) && !unserved {
+				e.State = wire.EndpointPrepared
+			}
 		}
 		if s == wire.EndpointPrepared && early {
 			e.State = wire.EndpointActive

@@ -201,7 +201,7 @@ func (r *round) updateContainer(k store.Key) (affected map[store.Key]bool) {
 	case object.KindTask:
 		if t, ok := r.snap.Tasks.Get(k.ID); ok {
 			want = taskEndpoints(r.snap, t, r.waiting.running[t.ServiceID] == 0)
-			waits = waitsForPorts(t)
+			waits = dependsOnOthers(t)
 			running = t.Status.State == swarm.TaskStateRunning
 			stopping = running && (stops(t) || t.Leaving)
 		}
@@ -227,7 +227,7 @@ func (r *round) updateContainer(k store.Key) (affected map[store.Key]bool) {
 		now.active = r.version // an earlier leader may have sent it as active
 	}
 	now.stopping = stopping
-	now.serves = running && now.state == wire.EndpointActive && now.service != ""
+	now.serves = running && !waits && now.state == wire.EndpointActive && now.service != ""
 	now.waits = waits && now.service != ""
 	if r.attached[k] = now; len(now.networks) == 0 {
 		delete(r.attached, k)

@@ -1,6 +1,8 @@
 package endpoints
 
 import (
+	"maps"
+
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/store"
@@ -20,6 +22,15 @@ func waitsForPorts(t *object.Task) bool {
 	waits := t.Serving == object.ServesNotYet || t.Reason == object.ReasonNotServing
 	return waits && t.Status.State == swarm.TaskStateStarting
 }
+
+// givesErrors reports whether a task that replaces another responds to its node with server errors. While another task
+// does better, the proxies send it no visitors.
+func givesErrors(t *object.Task) bool {
+	return t.Status.State == swarm.TaskStateRunning && t.Replaces != "" && t.Served.Response.IsError()
+}
+
+// dependsOnOthers reports whether the endpoints of a task depend on the other tasks of its service.
+func dependsOnOthers(t *object.Task) bool { return waitsForPorts(t) || givesErrors(t) }
 
 // waitsForPrivatePorts reports whether a task waits for its ports, none of which is published or has a route. The replicas
 // of a clustered program often listen only once they have found each other and themselves in DNS. Such a task is therefore
@@ -46,7 +57,7 @@ func mayServeSome(t *object.Task, rev *object.Revision) bool {
 
 // waiting knows the tasks whose endpoints depend on the other tasks of their service.
 type waiting struct {
-	// running counts the active tasks that run, by service. tasks has those that wait for their ports.
+	// running counts the active tasks that run, by service. tasks has those for which [dependsOnOthers] holds.
 	running map[string]int
 	tasks   map[string]map[store.Key]bool
 }
@@ -87,7 +98,7 @@ func (w *waiting) note(k store.Key, before, after *attachedContainer) (affected 
 func (r *round) updateContainers() {
 	last := map[store.Key]bool{}
 	for k := range r.dirtyAttached {
-		if t, ok := r.snap.Tasks.Get(k.ID); ok && k.Kind == object.KindTask && waitsForPorts(t) {
+		if t, ok := r.snap.Tasks.Get(k.ID); ok && k.Kind == object.KindTask && dependsOnOthers(t) {
 			last[k] = true
 			continue
 		}
@@ -95,7 +106,12 @@ func (r *round) updateContainers() {
 			last[other] = true
 		}
 	}
+	// One of these may have been the last that served. They never serve afterwards, so one more pass is enough.
+	again := map[store.Key]bool{}
 	for k := range last {
+		maps.Copy(again, r.updateContainer(k))
+	}
+	for k := range again {
 		r.updateContainer(k)
 	}
 }

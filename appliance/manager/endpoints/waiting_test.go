@@ -24,6 +24,11 @@ func TestState_ATaskThatWaitsForItsPortsServesWhileNoOtherDoes(t *testing.T) {
 	other := func(desired swarm.TaskState) *object.Task {
 		return task("other", "s", "n2", swarm.TaskStateRunning, desired, "net", "ingress")
 	}
+	responding := func(response object.Response) *object.Task {
+		n := task("next", "s", "n1", swarm.TaskStateRunning, swarm.TaskStateRunning, "net", "ingress")
+		n.Replaces, n.Served.Response = "other", response
+		return n
+	}
 	lacking := swarm.TaskStatus{Err: object.NotServing + "does not listen on port 81 yet"}
 	for _, step := range []struct {
 		name   string
@@ -36,6 +41,10 @@ func TestState_ATaskThatWaitsForItsPortsServesWhileNoOtherDoes(t *testing.T) {
 		{"it lacks one of two", next(lacking, 2), "active active"},
 		{"another task runs", other(swarm.TaskStateRunning), "prepared prepared"},
 		{"that one is stopped", other(swarm.TaskStateShutdown), "active active"},
+		{"it responds well", responding(object.RespondsWell), "active active"},
+		{"it responds with errors, and no other task runs", responding(object.RespondsWithError), "active active"},
+		{"another does", other(swarm.TaskStateRunning), "active prepared"},
+		{"it recovers", responding(object.RespondsWell), "active active"},
 	} {
 		w.put(step.change)
 		w.follow()
