@@ -37,6 +37,8 @@ type StackRequest struct {
 	Logins RegistryLogins `json:",omitzero"`
 	// Prune removes the stack's services that the file does not have.
 	Prune bool
+	// Partly deploys what can be deployed, and leaves a failed release in place, as --atomic=false does.
+	Partly bool `json:",omitzero"`
 	// OnlyCheck asks whether the deployment would be refused. No tag is looked up, and the only steps that are
 	// returned are those that keep a network, a secret or a config.
 	OnlyCheck bool `json:",omitzero"`

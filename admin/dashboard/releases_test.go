@@ -20,6 +20,7 @@ func (b *browser) deployText(stack, file string) {
 	b.press("button", "Deploy a stack")
 	b.fill("[name=name]", stack)
 	b.fill("[name=compose]", file)
+	b.press("[name=partly]", "") // no registry has its images
 	b.press("button", "Preview")
 	b.press(".primary", "Deploy")
 	b.see("h1", stack)
@@ -65,7 +66,7 @@ func TestReleases_LeadFromAFailureToTheRollback(t *testing.T) {
 	b.press(".heading button", "Roll back")
 	b.see("dialog", "data in volumes stays", "no job runs again", "skep stack rollback app 1")
 	b.look("release-roll-back")
-	m.expect(b, "POST /skep/stacks/app/deploy", map[string]any{"Compose": "services: {web: {image: 'web:3', deploy: {replicas: 0}}}"}, `"Number":3`)
+	m.expect(b, "POST /skep/stacks/app/deploy", map[string]any{"Partly": true, "Compose": "services: {web: {image: 'web:3', deploy: {replicas: 0}}}"}, `"Number":3`)
 	b.press("dialog .primary", "")
 	b.see("dialog .failure", "another release of stack app changed the stack first")
 	b.press("dialog button", "Cancel")
@@ -83,7 +84,7 @@ func TestReleases_AreMarkedIfTheirImagesAreGone(t *testing.T) {
 	b := newBrowser(t, m.URL)
 	b.deployText("app", "services: {web: {image: '127.0.0.1:1/web:1@sha256:"+strings.Repeat("ab", 32)+"', deploy: {replicas: 0}}}")
 	b.see(".release", "Release 1 succeeded")
-	m.expect(b, "POST /skep/stacks/app/deploy", map[string]any{"Compose": "services: {web: {image: '127.0.0.1:1/web:2', deploy: {replicas: 0}}}"}, `"Number":2`)
+	m.expect(b, "POST /skep/stacks/app/deploy", map[string]any{"Partly": true, "Compose": "services: {web: {image: '127.0.0.1:1/web:2', deploy: {replicas: 0}}}"}, `"Number":2`)
 	b.see("td", "web:1@ababababCannot roll back: an image is missing")
 	b.count("td .reason", 1)
 }

@@ -217,7 +217,7 @@ func TestDeploy_FollowsTheRemovalOfItsStackAtOnce(t *testing.T) {
 		n.ID, n.Spec.Name = "removed", "s_default"
 		tx.Create(n)
 	})
-	w.request("deploy", api.StackRequest{Compose: "services: {web: {image: app, deploy: {replicas: 0}}}"})
+	w.request("deploy", api.StackRequest{Partly: true, Compose: "services: {web: {image: app, deploy: {replicas: 0}}}"})
 	if got := w.service("web").Spec.TaskTemplate.Networks[0].Target; got == "removed" {
 		t.Error("it has the network that was removed")
 	}

@@ -196,8 +196,9 @@ func TestDeploy_GivesANameItsFormerVersionBack(t *testing.T) {
 	w := newReleaseSwarm(t)
 	deploy := func(data string) api.ReleaseReply {
 		const file = "name: s\nservices: {web: {image: app, secrets: [key], deploy: {replicas: 0}}}\nsecrets: {key: {content: $KEY}}"
-		return w.request("deploy", api.StackRequest{Compose: file, Variables: map[string]string{"KEY": data}})
+		return w.request("deploy", api.StackRequest{Partly: true, Compose: file, Variables: map[string]string{"KEY": data}})
 	}
+	w.do("POST /skep/stacks/s/deploy", api.StackRequest{Compose: "services: {web: {image: app}}"}, "a deploy is all or nothing")
 	deploy("one")
 	deploy("two")
 	w.request("rollback", api.RollbackRequest{})
@@ -205,7 +206,7 @@ func TestDeploy_GivesANameItsFormerVersionBack(t *testing.T) {
 		t.Errorf("the file of the release that runs changes %+v", steps)
 	}
 	const withData = "services: {web: {image: app, volumes: ['%[1]s:/data'], deploy: {replicas: 0}}}\nvolumes: {%[1]s: {}}"
-	w.request("deploy", api.StackRequest{Compose: fmt.Sprintf(withData, "rows")})
+	w.request("deploy", api.StackRequest{Partly: true, Compose: fmt.Sprintf(withData, "rows")})
 	w.do("POST /skep/stacks/s/deploy", api.StackRequest{Compose: fmt.Sprintf(withData, "renamed")}, "would start without its data")
 	const renamedService = "services: {site: {image: app, volumes: ['other:/data'], deploy: {replicas: 0}}}\nvolumes: {other: {}}"
 	w.do("POST /skep/stacks/s/deploy", api.StackRequest{Compose: renamedService}, "site has its data at /data in volume s_rows")

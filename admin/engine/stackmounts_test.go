@@ -46,7 +46,7 @@ func TestRule3_OnlyAnAdminsFoldersOnNodesOutlastTheStack(t *testing.T) {
 
 func TestRule4_TheDashboardMakesOneVolume(t *testing.T) {
 	w := newReleaseSwarm(t)
-	w.request("deploy", api.StackRequest{Compose: "name: s\nservices: {db: {image: db, volumes: [rows:/d], deploy: {replicas: 0}}}\nvolumes: {rows: }"})
+	w.request("deploy", api.StackRequest{Partly: true, Compose: "name: s\nservices: {db: {image: db, volumes: [rows:/d], deploy: {replicas: 0}}}\nvolumes: {rows: }"})
 	if got := stackstate.Decisions(w.m.store.Snapshot(), "s").Mounts; len(got) != 1 || got[0].Data != w.record("s_rows").Name {
 		t.Errorf("it has decided %+v", got)
 	}

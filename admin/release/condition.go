@@ -277,6 +277,8 @@ func (s State) statusFromTasks(live *swarm.Service, t taskGroups, mustListen boo
 		return serviceStatus{condition: waiting, state: held[0].Status.Err}
 	case len(delayed) > 0:
 		return serviceStatus{condition: starting, state: "pending: " + delayed[0].Status.Err, isDelayed: true}
+	case t.hasWorked && !hasOldTasks && len(crashed) == 0: // it never stays up
+		return serviceStatus{state: "restarts after each run"}
 	case isStarting || unfinished:
 		return serviceStatus{condition: starting, state: count + awaited(t.pending, len(readiness[ready.Unproven]) > 0, jobRunning)}
 	case len(current) == 0 && len(t.completed) > 0:

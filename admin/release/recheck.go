@@ -17,9 +17,6 @@ const (
 	// provenUptime is how long one task must have run for us to assume that the code works, and that the crashes of
 	// other tasks have another cause.
 	provenUptime = 5 * time.Minute
-	// crashWindow is how long after a release repeated crashes turn it into a failed one. Later crashes may have any
-	// cause.
-	crashWindow = time.Hour
 )
 
 // Finalized returns a copy of a stack's last release with its final outcome. Call it when the next release is stored,
@@ -42,7 +39,7 @@ func Finalized(last *object.Release, now State, at time.Time) *object.Release {
 		}
 	case object.Succeeded:
 		for _, step := range decidingSteps(r) {
-			now.noteCrashes(r, step, at)
+			now.noteCrashes(r, step, at, !last.Atomic)
 		}
 	default:
 	}
@@ -51,8 +48,8 @@ func Finalized(last *object.Release, now State, at time.Time) *object.Release {
 
 // noteCrashes marks the step of a service that has crashed since its release succeeded. If that is clearly the
 // release's fault, the outcome becomes Failed. Otherwise the outcome stays, and [RollbackTarget] reports a doubt if it
-// chooses this release.
-func (s State) noteCrashes(r *object.Release, step *object.ReleaseStep, at time.Time) {
+// chooses this release. Only a release that isUnwatched can fail here: a [Watcher] has better evidence.
+func (s State) noteCrashes(r *object.Release, step *object.ReleaseStep, at time.Time, isUnwatched bool) {
 	crashes := slices.DeleteFunc(s.crashesOf(step, at), func(t Task) bool { return t.Status.Timestamp.Before(r.Ended) })
 	wasKilledOnce := len(crashes) == 1 && crashes[0].wasKilled()
 	if len(crashes) == 0 || wasKilledOnce { // a single kill by a signal says nothing about the code
@@ -67,7 +64,7 @@ func (s State) noteCrashes(r *object.Release, step *object.ReleaseStep, at time.
 	// release's fault.
 	hasStayedUp := func(t Task) bool { return t.runs() && t.lifetime(at) > 2*crashes[0].lifetime(at) }
 	keepsCrashing := len(crashes) > 1 && !slices.ContainsFunc(s.tasksOf(s.Service(step.Name)), hasStayedUp)
-	if keepsCrashing && at.Sub(r.Ended) < crashWindow {
+	if keepsCrashing && isUnwatched && at.Sub(r.Ended) < WatchTime {
 		r.Outcome = object.Failed
 	}
 }
@@ -141,9 +138,12 @@ func RolledBack(history []*object.Release) *object.Release {
 	if len(history) < 2 {
 		return nil
 	}
-	// A record of the stack as it was found may stand between the two.
 	last, earlier := history[len(history)-1], history[:len(history)-1]
-	if failed := LastOfFile(earlier); last.IsRollback() && !last.IsRecorded() && failed.Atomic && failed.Outcome == object.Failed {
+	failed := earlier[len(earlier)-1]
+	if isAsFound := failed.By == "" && len(earlier) > 1; isAsFound {
+		failed = earlier[len(earlier)-2]
+	}
+	if last.IsRollback() && !last.IsRecorded() && failed.Atomic && failed.Outcome == object.Failed {
 		return failed
 	}
 	return nil

@@ -43,7 +43,7 @@ func (s State) relapseOf(r *object.Release, step *object.ReleaseStep, now time.T
 	found := s.crashLoop(step, calm, now)
 	running := slices.DeleteFunc(s.tasksOf(live), func(t Task) bool { return !t.runs() })
 	mayWork := func(t Task) bool {
-		failsRoute := hasRoutes(step.Spec) && step.MustAnswer && t.servesNothing()
+		failsRoute := hasRoutes(step.Spec) && (step.MustAnswer || r.IsRecorded()) && t.servesNothing()
 		return t.RunningSince.Before(calm) || !failsRoute && t.Reason != object.ReasonUnhealthy
 	}
 	if !found.exists() && live.JobStatus == nil && len(running) > 0 && !slices.ContainsFunc(running, mayWork) {
@@ -74,8 +74,7 @@ func (s State) crashLoop(step *object.ReleaseStep, calm, now time.Time) relapse 
 	}
 	t := groupTasks(live, s.tasksOf(live), 0)
 	crashes := slices.DeleteFunc(t.crashed, func(t Task) bool {
-		isByDesign := !t.died() && !hasPorts(step.Spec) // many workers exit with 0 after some time or some jobs
-		return !t.UpToDate || t.PreDeploy || !t.hasExited() || isByDesign || t.began().Before(calm)
+		return !t.UpToDate || t.PreDeploy || !t.hasExited() || t.began().Before(calm)
 	})
 	staysDown := len(t.running)+len(t.pending) == 0
 	if isAccident := len(crashes) == 1 && !staysDown; isAccident || len(crashes) == 0 {

@@ -432,3 +432,28 @@ func TestRule11_AFirstReleaseOfErrorsFailsWithinAMinute(t *testing.T) {
 		}
 	})
 }
+
+func TestRule11_AWorkerMayExitByDesign(t *testing.T) {
+	for ran, want := range map[time.Duration]object.Outcome{3 * time.Second: object.Succeeded, time.Millisecond: object.Failed} {
+		synctest.Test(t, func(t *testing.T) {
+			f := &fakeSwarm{State: stateOf(specOf("worker", "1")), after: only("s_worker", 0, "complete", "complete", "complete", "ready")}
+			runner := f.runner()
+			look := runner.Look
+			runner.Look = func(ctx context.Context) (State, error) {
+				state, err := look(ctx)
+				for i := range state.Tasks {
+					state.Tasks[i].RunningSince, state.Tasks[i].Status.Timestamp = time.Now().Add(-ran), time.Now()
+				}
+				return state, err
+			}
+			if err := runner.Run(t.Context(), plan(nil, f.State, specOf("worker", "2")).Release); err != nil {
+				t.Fatal(err)
+			}
+			later := time.Now().Add(time.Minute)
+			state, _ := runner.Look(t.Context())
+			if got := Finalized(f.saved, state, later).Outcome; got != want {
+				t.Errorf("after runs of %v: got %s, want %s", ran, got, want)
+			}
+		})
+	}
+}

@@ -95,6 +95,8 @@ type taskGroups struct {
 	crashed, unreplaced []Task
 	// stopped were stopped during the release, and had another spec than the service has now.
 	stopped []Task
+	// hasWorked is set if a task with the present spec has ended by design, and was restarted.
+	hasWorked bool
 }
 
 // groupTasks sorts the tasks of a service. since is [object.Release.Since]: a task with a higher version has changed
@@ -118,6 +120,8 @@ func groupTasks(s *swarm.Service, tasks []Task, since uint64) (t taskGroups) {
 		case task.Status.State == swarm.TaskStateComplete && task.UpToDate:
 			if task.JobIteration != nil || !hasSuccessor(tasks, task) {
 				t.completed = append(t.completed, task)
+			} else if !task.RunningSince.IsZero() && ready.EndsByDesign(&s.Spec, task.Status.State, task.Status.Timestamp.Sub(task.RunningSince)) {
+				t.hasWorked = true
 			} else if isNew { // the swarm has restarted it, so it was meant to keep running
 				task.Status.Err = "its process exits with code 0"
 				t.crashed = append(t.crashed, task)

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/moby/moby/api/types/swarm"
+
 	"skep/store/labelspec"
 	"skep/store/object"
 	"skep/store/object/ready"
@@ -107,7 +109,7 @@ func (s State) sinceChange(r *object.Release, step *object.ReleaseStep) []*objec
 	}
 	history := s.upTo(r)
 	for i, each := range slices.Backward(history) {
-		wasWatched := each.Outcome == object.Succeeded && !each.IsRollback() && !each.IsRecorded() && r.Ended.Sub(each.Ended) < WatchTime
+		wasWatched := each.Outcome == object.Succeeded && !each.IsRollback() && r.Ended.Sub(each.Ended) < WatchTime
 		earlier := each.Step(step.Name)
 		if !wasWatched || earlier == nil {
 			break
@@ -184,6 +186,9 @@ func (s *suspect) endTrial() {
 // wayBack returns the step to which a rollback would return a service, or why the leader must leave that to a user.
 // Visitors have used the release for a while, so the data may no longer suit the old code.
 func (s State) wayBack(releases []*object.Release, step *object.ReleaseStep) (old *object.ReleaseStep, obstacle string) {
+	if releases[0].IsRecorded() && object.FailureAction(step.Spec) != swarm.UpdateFailureActionRollback {
+		return nil, "it came through Docker's API, and the failure_action of " + step.Name + " is not rollback"
+	}
 	var steps []*object.ReleaseStep
 	for _, r := range releases {
 		steps = append(steps, decidingSteps(r)...)

@@ -43,12 +43,20 @@ func FailureAction(s *swarm.ServiceSpec) swarm.FailureAction {
 	if s.UpdateConfig != nil && s.UpdateConfig.FailureAction != "" {
 		return s.UpdateConfig.FailureAction
 	}
-	for label := range s.Labels {
-		if strings.HasPrefix(label, labelspec.HTTPPrefix) {
-			return swarm.UpdateFailureActionRollback
-		}
+	if HasRoute(s) {
+		return swarm.UpdateFailureActionRollback
 	}
 	return swarm.UpdateFailureActionPause
+}
+
+// HasRoute reports whether a spec has a label of an HTTP route.
+func HasRoute(s *swarm.ServiceSpec) bool {
+	for label := range s.Labels {
+		if strings.HasPrefix(label, labelspec.HTTPPrefix) {
+			return true
+		}
+	}
+	return false
 }
 
 // FillMode adds the defaults of a service's mode.

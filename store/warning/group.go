@@ -15,6 +15,7 @@ var place = regexp.MustCompile(`^(?:.*?\.ya?ml:|standard input:|line )\d+: (?:(\
 // group is a warning, and the subjects of the later ones that say the same.
 type group struct {
 	text     string
+	readings []reading
 	subjects []string
 	// pattern is the one that they share, or "" while there is only one.
 	pattern string
@@ -34,13 +35,13 @@ func Group(texts []string) (lines []string) {
 		readings := readingsOf(text)
 		i := slices.IndexFunc(readings, func(r reading) bool {
 			g := byPattern[r.pattern]
-			return g != nil && (g.pattern == "" || g.pattern == r.pattern)
+			return g != nil && (g.pattern == "" || g.pattern == r.pattern) && (r.isPlace || !slices.Contains(g.readings, r))
 		})
 		if i >= 0 {
 			byPattern[readings[i].pattern].add(readings[i])
 			continue
 		}
-		g := &group{text: text}
+		g := &group{text: text, readings: readings}
 		groups = append(groups, g)
 		for _, r := range readings {
 			byPattern[r.pattern] = g
@@ -63,21 +64,24 @@ func (g *group) add(r reading) {
 }
 
 // reading splits a text into a subject, and a pattern that has the rest.
-type reading struct{ pattern, subject string }
+type reading struct {
+	pattern, subject string
+	isPlace          bool
+}
 
 // maxSubjectWord is how far into a text its subject can be. A later word is a detail that matters.
 const maxSubjectWord = 3
 
 // readingsOf returns the ways to split a text. Its subject is its place, or else one of its first words.
 func readingsOf(text string) []reading {
-	var where string
+	var where, setting string
 	if match := place.FindStringSubmatch(text); match != nil {
 		where, text = strings.TrimSuffix(match[0], ": "), text[len(match[0]):]
 		if key := match[1]; key != "" {
-			where = key
+			where, setting = key, key[strings.LastIndex(key, ".")+1:]
 		}
 	}
-	readings := []reading{{pattern: text, subject: where}}
+	readings := []reading{{pattern: setting + " " + text, subject: where, isPlace: true}}
 	words := strings.Fields(text)
 	for _, word := range words[:min(len(words), maxSubjectWord)] {
 		name := strings.TrimRight(word, ":,")

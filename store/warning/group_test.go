@@ -27,6 +27,7 @@ func TestGroup_ListsTheSubjectsOfEqualWarnings(t *testing.T) {
 			"job a is late\njob b is late\ntask a is late",
 			"job a is late (the same for b)\ntask a is late",
 		},
+		"other keys":   {"c.yml:1: s.a.x: no effect\nc.yml:2: s.a.y: no effect", "c.yml:1: s.a.x: no effect\nc.yml:2: s.a.y: no effect"},
 		"a repetition": {"it is late\nit is late", "it is late"},
 	} {
 		if got := strings.Join(Group(strings.Split(tt.texts, "\n")), "\n"); got != tt.want {

@@ -19,6 +19,7 @@ import (
 	"skep/store/labelspec"
 	"skep/store/object"
 	"skep/store/pace"
+	"skep/store/warning"
 )
 
 // A deployment or rollback is a release: a list of steps, one for each service, which are "sent" to the swarm in
@@ -59,6 +60,8 @@ type follower struct {
 	isSent bool
 	// printedStates has the lines about services that were already printed.
 	printedStates []string
+	// changesNothing is set if the command waits only for unchanged services that fail.
+	changesNothing bool
 	// saidServes is set once the command has said that the new version serves.
 	saidServes bool
 }
@@ -72,7 +75,7 @@ func (f *follower) follow(ctx context.Context, reply api.ReleaseReply) error {
 	f.withheld = reply.Withheld
 	f.warn(slices.DeleteFunc(slices.Clone(reply.Warnings), func(text string) bool { return slices.Contains(reply.LastWarnings, text) })...)
 	defer f.warn(reply.LastWarnings...)
-	printLines(f.docker.Out(), reply.Notes)
+	printLines(f.docker.Out(), warning.Group(reply.Notes))
 	f.printUploads()
 	if reply.Run != nil {
 		return f.checkUnchanged(ctx, reply.Run)
@@ -144,6 +147,7 @@ func withheldClause(r api.Release) string {
 // checkUnchanged reports on a release that repeats one that has succeeded. It has no step to send, so the leader does
 // not look at it. The user still learns of the services that have begun to fail since.
 func (f *follower) checkUnchanged(ctx context.Context, r *object.Release) error {
+	f.changesNothing = true
 	runner := release.Runner{
 		Look: newRemoteStack(f.docker.Client(), f.stack).look, Detach: f.detach,
 		Save: func(_ context.Context, r *object.Release) error { return f.show(release.View(r)) },
@@ -203,12 +207,13 @@ func (f *follower) nextOrExplain(ctx context.Context, version uint64, ticks <-ch
 		case <-done:
 			return history, err
 		case <-ticks:
+			before := len(f.printedStates)
 			for _, s := range f.shown.Services {
 				if line := progressLine(s); s.Waits && !f.quiet && !f.waitsForUs(s) && !slices.Contains(f.printedStates, line) {
-					fmt.Fprintln(f.docker.Out(), line)
 					f.printedStates = append(f.printedStates, line)
 				}
 			}
+			printLines(f.docker.Out(), warning.Group(f.printedStates[before:]))
 		}
 	}
 }
@@ -295,8 +300,7 @@ func (f *follower) show(r api.Release) error {
 		if f.detach {
 			isOfInterest = isUnsent(s)
 		}
-		isStored := r.Number != 0 // or else no service changes, and the command waits only for those that fail
-		isNews := (s.Action != object.StepKeep || !isStored) && s.State != before.State && s.State != "" && !f.waitsForUs(s)
+		isNews := (s.Action != object.StepKeep || f.changesNothing) && s.State != before.State && s.State != "" && !f.waitsForUs(s)
 		if isNews && isOfInterest && !f.quiet {
 			fmt.Fprintln(f.docker.Out(), progressLine(s))
 			f.printedStates = append(f.printedStates, progressLine(s))

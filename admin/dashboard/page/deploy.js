@@ -19,7 +19,7 @@ const assignment = /^\s*(?:export )?([A-Za-z_]\w*)=(["']?)(.*)\2$/;
 
 export default function deploy(name = '') {
   if (!may('operator')) return empty('Operators and admins may deploy stacks.');
-  if (!drafts.has(name)) drafts.set(name, { name, compose: '', kept: '', variables: '', keptVariables: '', prune: false, files: {} });
+  if (!drafts.has(name)) drafts.set(name, { name, compose: '', kept: '', variables: '', keptVariables: '', prune: false, partly: false, files: {} });
   return [heading('Deploy a stack'), h('skep-deploy.columns', { '.draft': drafts.get(name), '.stack': name })];
 }
 
@@ -86,13 +86,13 @@ customElements.define('skep-deploy', class extends View {
   }
 
   async preview() {
-    const { name, compose, variables, prune, files } = this.draft;
+    const { name, compose, variables, prune, partly, files } = this.draft;
     const { pairs, wrong } = parseVariables(variables);
     this.plan = null;
     if (wrong) throw new Error(`Variables: "${wrong}" is not NAME=value.`);
     const missing = this.missing();
     if (missing.length > 0) throw new Error(`Variables: the stack was deployed with ${missing.join(', ')}. Enter each as NAME=value, or as NAME= to leave it empty.`);
-    this.request = { Compose: compose, Variables: Object.fromEntries(pairs), Files: files, Prune: prune, Logins: Object.fromEntries(logins) };
+    this.request = { Compose: compose, Variables: Object.fromEntries(pairs), Files: files, Prune: prune, Partly: partly, Logins: Object.fromEntries(logins) };
     this.plan = await call('POST', stackPath(name, 'plan'), this.request);
     this.paths = Object.keys(this.plan.Files);
   }
@@ -137,6 +137,8 @@ customElements.define('skep-deploy', class extends View {
       this.missing().length > 0 && h('p.warning', `Enter these again: ${this.missing().join(', ')}`),
       loginButton(() => this.edit({})),
       this.paths.map((path) => this.picker(path, 'DataURL', (url) => ({ files: { ...this.draft.files, [path]: url.split(',')[1] ?? '' } }))),
+      h('label', h('input', { type: 'checkbox', name: 'partly', '.checked': this.draft.partly, onchange: (e) => this.edit({ partly: e.target.checked }) }),
+        'Deploy even if an image cannot be looked up, and do not roll back a failure'),
       h('label', h('input', { type: 'checkbox', name: 'prune', '.checked': this.draft.prune, onchange: (e) => this.edit({ prune: e.target.checked }) }),
         'Remove services that are not in the file'),
       h('.actions', h('button', 'Preview'))));
@@ -158,12 +160,12 @@ customElements.define('skep-deploy', class extends View {
   }
 
   view() {
-    const { name, variables, prune } = this.draft;
+    const { name, variables, prune, partly } = this.draft;
     const environment = parseVariables(variables).pairs.map(([key, value]) => `${key}=${quote(value)} `).join('');
     return [
       this.form(),
       h('section', { 'aria-live': 'polite' }, h('small', 'Preview'), failure(this.error), this.result(),
-        command(environment + skep('stack', 'deploy', '-c', 'compose.yaml', prune ? '--prune' : [], logins.size > 0 ? '--with-registry-auth' : [], name || 'NAME'))),
+        command(environment + skep('stack', 'deploy', '-c', 'compose.yaml', prune ? '--prune' : [], partly ? '--atomic=false' : [], logins.size > 0 ? '--with-registry-auth' : [], name || 'NAME'))),
     ];
   }
 });

@@ -171,6 +171,9 @@ func (a *API) run(ctx context.Context, s store.Proposer, r *object.Release) erro
 				stored.Begun = r.Begun
 				stored.Since = r.Since
 				stored.Outcome, stored.Error, stored.Ended = r.Outcome, r.Error, r.Ended
+				if r.IsRecorded() && !r.IsRollback() && r.Outcome == object.Succeeded {
+					stored.Atomic = true // until now, the failure actions of its services were in charge
+				}
 				stored.Warnings = slices.Concat(stored.Warnings, r.Warnings[len(before.Warnings):]) // only those added since the last save
 			})
 		},

@@ -185,7 +185,7 @@ func (a *API) deployFile(ctx context.Context, stack string, req api.StackRequest
 	file := api.StackFile{Compose: req.Compose, Variables: req.Variables}
 	request := api.ReleaseRequest{
 		Services: wanted.Services, File: file, Logins: req.Logins, Prune: req.Prune, Decided: wanted.Decided,
-		KeepImages: wanted.KeepImages, PullImages: wanted.PullImages, Atomic: true,
+		KeepImages: wanted.KeepImages, PullImages: wanted.PullImages, Atomic: !req.Partly,
 	}
 	request.Inactive = wanted.Inactive
 	request.Networks, request.Secrets, request.Configs = wanted.Networks, wanted.Secrets, wanted.Configs

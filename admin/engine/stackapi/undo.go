@@ -7,6 +7,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"skep/admin"
 	"skep/admin/api"
 	"skep/admin/engine/swarmapi"
 	"skep/admin/engine/swarmstate"
@@ -33,8 +34,12 @@ func (a *API) undo(ctx context.Context, s store.Proposer, r *object.Release) err
 	}
 	// All or nothing: if the release has switched a volume, that is undone too.
 	request := api.RollbackRequest{From: r.Number, To: target.Number, SwitchVolumes: true}
+	author := asAuthor(ctx, r, false)
+	if r.IsRecorded() { // it has no role. Each step of the target keeps its own restrictions.
+		author = admin.WithPrincipal(ctx, admin.Principal{Name: "the leader", Role: admin.Admin})
+	}
 	_, err := retryStalePlans(func() (api.ReleaseReply, error) {
-		return a.planRollback(asAuthor(ctx, r, false), r.Stack, request, upgraded)
+		return a.planRollback(author, r.Stack, request, upgraded)
 	})
 	isTemporary := ctx.Err() != nil || errdefs.IsUnavailable(err)
 	if err == nil || isTemporary {

@@ -156,8 +156,12 @@ func nameFailure(t *object.Task) string {
 }
 
 // isSetup reports whether a task was meant to end: its service is from a Compose file, it has exited
-// successfully, and its restart policy does not start it again.
+// successfully, and its restart policy does not start it again. So was a worker of a stack that has done its work.
 func isSetup(svc *object.Service, t *object.Task) bool {
+	hasWorked := t.RunningSince != 0 && ready.EndsByDesign(&svc.Spec, t.Status.State, time.Duration(t.AppliedAt-t.RunningSince))
+	if hasWorked && svc.Spec.Labels[labelspec.Stack] != "" {
+		return true
+	}
 	policy := svc.Spec.TaskTemplate.RestartPolicy
 	stays := policy != nil && (policy.Condition == swarm.RestartPolicyConditionNone || policy.Condition == swarm.RestartPolicyConditionOnFailure)
 	return stays && t.Status.State == swarm.TaskStateComplete && labelspec.ReportsHealth(svc.Spec.Labels)

@@ -93,3 +93,13 @@ func Limit(spec *swarm.ServiceSpec) time.Duration {
 	}
 	return DefaultLimit
 }
+
+// shortestWork is how long a process must run for its exit to look planned. A wrong command often exits with 0 at once.
+const shortestWork = time.Second
+
+// EndsByDesign reports whether a task in a state has done its work, after running for some time. Many workers exit with
+// code 0 after some jobs, and rely on being restarted. A service with a port or a route is meant to keep running.
+func EndsByDesign(spec *swarm.ServiceSpec, state swarm.TaskState, ran time.Duration) bool {
+	isServer := len(object.PortsOf(spec.EndpointSpec)) > 0 || object.HasRoute(spec)
+	return state == swarm.TaskStateComplete && !isServer && ran >= shortestWork
+}
