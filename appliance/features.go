@@ -19,7 +19,7 @@ import (
 func (n *node) listFeatures() features.List {
 	return features.List{
 		&features.Proxy{Host: n.network.Proxy},
-		&features.Releases{Self: n.front, Audit: func(r admin.Record) error { return n.audits.Main.Append(r) }},
+		&features.Releases{Self: n.front, Recheck: n.workloads.Tasks.Recheck, Audit: func(r admin.Record) error { return n.audits.Main.Append(r) }},
 		features.Volumes{
 			Host: n.workloads.VolumeHost, Nodes: n.member.VolumeClient(), Use: n.member.VolumeUse(),
 			Listen: lease.OnPort(gossip.Port, n.machine.Tunnel()),

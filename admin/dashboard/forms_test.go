@@ -69,6 +69,7 @@ func (m *manager) keepsFile(b *browser) {
 	b.fill("[name=name]", "shop")
 	b.fill("[name=compose]", file)
 	b.fill("[name=variables]", "TAG=1")
+	b.do(chromedp.Click("[name=partly]")) // no registry has its image
 	b.press("button", "Preview")
 	b.press(".primary", "Deploy")
 	b.see("h1", "shop")

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/chromedp/chromedp"
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/appliance/e2e/nodetest"
@@ -20,7 +21,7 @@ func (b *browser) deployText(stack, file string) {
 	b.press("button", "Deploy a stack")
 	b.fill("[name=name]", stack)
 	b.fill("[name=compose]", file)
-	b.press("[name=partly]", "") // no registry has its images
+	b.do(chromedp.Click("[name=partly]")) // no registry has its images
 	b.press("button", "Preview")
 	b.press(".primary", "Deploy")
 	b.see("h1", stack)

@@ -360,3 +360,15 @@ func TestRelease_MayBeLargerThanOneSpec(t *testing.T) {
 		t.Errorf("got %+v", reply)
 	}
 }
+
+func TestRollback_NamesTheCommitForCodeInABindMount(t *testing.T) {
+	w := newReleaseSwarm(t)
+	for _, version := range []string{"1", "2"} {
+		web := idle("web", version)
+		web.TaskTemplate.ContainerSpec.Mounts = []mount.Mount{{Type: mount.TypeBind, Source: "/srv/app", Target: "/app", ReadOnly: true}}
+		w.request("releases", api.ReleaseRequest{Services: []swarm.ServiceSpec{web}, ResolveImage: api.ResolveNever, Commit: "c" + version})
+	}
+	if got := strings.Join(w.request("rollback", api.RollbackRequest{}).Warnings, "\n"); !strings.Contains(got, "check out commit c1") {
+		t.Errorf("got %q", got)
+	}
+}

@@ -427,7 +427,7 @@ func TestPeerRoutes_AreTheTableInReview(t *testing.T) {
 		"POST /exec/{id}/start POST /exec/{id}/resize GET /exec/{id}/json " +
 		"HEAD /containers/{id}/archive GET /containers/{id}/archive PUT /containers/{id}/archive POST /skep/runs/{id}/attach GET /skep/networks/{id}/check GET /skep/load GET /skep/usage GET /skep/node-ports GET /skep/node-containers GET /skep/lacks-docker-path/{path...} GET /skep/kept-logs/{id} GET /skep/trust " +
 		"GET /skep/guarded-volumes GET /skep/os/status GET /skep/os/logs POST /skep/os/update POST /skep/os/rollback POST /skep/os/reboot POST /skep/os/poweroff " +
-		"GET /skep/http/traffic GET /skep/http/requests " +
+		"GET /skep/http/traffic GET /skep/http/requests GET /skep/services/{id}/recheck " +
 		"GET /skep/volume-files/stat GET /skep/volume-files PUT /skep/volume-files PUT /skep/volume-files/take POST /skep/volume-files/compare POST /skep/host-paths/compare POST /skep/host-paths POST /skep/host-directories GET /skep/local-volumes GET /skep/task-volumes"
 	if strings.Join(got, " ") != want {
 		t.Errorf("got %s", strings.Join(got, " "))

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/moby/moby/api/types/swarm"
@@ -130,7 +131,7 @@ func (s State) statusOf(r *object.Release, step *object.ReleaseStep) serviceStat
 		hasOldTask := slices.ContainsFunc(t.running, func(t Task) bool { return !t.UpToDate })
 		isUpgrade := slices.Contains(s.DataStores, step.Name) && !r.IsRollback()
 		if mayRecover := isUpgrade && len(t.crashed) > 0 && !hasOldTask; !mayRecover {
-			return failureStatus(failed, "its update is paused", whyUpdateFailed(t))
+			return pausedStatus(live, t)
 		}
 		status.mustResume = status.condition == settled
 	}
@@ -212,6 +213,16 @@ func otherSpecStatus(live *swarm.Service, t taskGroups) serviceStatus {
 	default:
 		return serviceStatus{condition: replaced, state: "was changed outside this release"}
 	}
+}
+
+// pausedStatus returns the status of a service whose update is paused.
+func pausedStatus(live *swarm.Service, t taskGroups) serviceStatus {
+	status := failureStatus(failed, "its update is paused", whyUpdateFailed(t))
+	// A task that has failed its requests was stopped, and only the update's message still has its error.
+	if _, why, hasCause := strings.Cut(live.UpdateStatus.Message, ": "); status.failedTask == "" && hasCause {
+		status.state += ": " + why
+	}
+	return status
 }
 
 // rolledBackStatus returns the status of a service whose update was rolled back, with the task that caused that.

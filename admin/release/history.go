@@ -312,7 +312,7 @@ func AddWaits(view *api.Release, r *object.Release, now State) {
 	if r.Outcome != object.Deploying {
 		return
 	}
-	view.Serves = r.Error == "" // or else a rollback is being reverted
+	view.Serves = !r.IsRollback() // after a failed release, that would read like its success
 	for i := range view.Services {
 		s := &view.Services[i]
 		step := r.Step(s.Name)

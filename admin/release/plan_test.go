@@ -232,3 +232,23 @@ func TestPlan_ARollbackEndsNoBackups(t *testing.T) {
 		}
 	}
 }
+
+func TestRule11_AWebServerInFrontOfAChangedApplicationCounts(t *testing.T) {
+	for name, tt := range map[string]struct {
+		response object.Response
+		appPort  uint16
+		counts   bool
+	}{
+		"it works":            {object.RespondsWell, 8000, true},
+		"it fails already":    {object.RespondsWithError, 8000, false},
+		"a database's client": {object.RespondsWell, 5432, false},
+	} {
+		front := specOf("front", "1", after("app"))
+		now := stateOf(specOf("app", "1"), front)
+		now.Tasks[0].Served.Ports, now.Tasks[1].Served.Response = []uint16{tt.appPort}, tt.response
+		r := plan(succeeded(1, specOf("app", "1"), front), now, specOf("app", "2"), front).Release
+		if counts := !r.Step("s_front").Bystander; counts != tt.counts {
+			t.Errorf("%s: it counts: %t", name, counts)
+		}
+	}
+}

@@ -209,8 +209,11 @@ func (s State) wayBack(releases []*object.Release, step *object.ReleaseStep) (ol
 	if target := lastGood(history[:len(history)-1]); target != nil {
 		old = Whole(target, s.History).Step(step.Name)
 	}
-	if old == nil || old.Spec == nil || sameCode(*old.Spec, *step.Spec) {
+	switch {
+	case old == nil || old.Spec == nil:
 		return nil, "service " + step.Name + " has no earlier version that worked"
+	case sameCode(*old.Spec, *step.Spec):
+		return nil, "service " + step.Name + " is unchanged, so no old task can show the cause"
 	}
 	return old, ""
 }

@@ -23,6 +23,8 @@ type Releases struct {
 	Self http.Handler
 	// Audit appends to the audit log of Self.
 	Audit func(admin.Record) error
+	// Recheck makes this node send test requests to the tasks of a service again. It may be nil.
+	Recheck func(serviceID string)
 
 	stacks *stackapi.API
 }
@@ -30,11 +32,15 @@ type Releases struct {
 // Extend implements [engine.Feature].
 func (r *Releases) Extend(a *engine.API) engine.Extension {
 	plans := &stackplan.API{Router: a.Router, State: a.State, Services: a.Services, Volumes: a.SwarmVolumes, ReadCompose: mounts.ReadObjects}
-	r.stacks = &stackapi.API{Router: a.Router, State: a.State, Services: a.Services, Plans: plans, Runs: a.Runs, Self: r.Self, Audit: r.Audit}
+	r.stacks = &stackapi.API{
+		Router: a.Router, State: a.State, Services: a.Services, Plans: plans, Runs: a.Runs,
+		Nodes: a.Nodes, Recheck: r.Recheck, Self: r.Self, Audit: r.Audit,
+	}
 	return engine.Extension{
-		Routes:   slices.Concat(plans.Routes(), r.stacks.Routes()),
-		Steps:    []pipeline.Step{stackapi.AddedMountsStep(), stackhistory.Step(), stackhistory.SweepStep(a.State)},
-		Problems: stackstate.Problems,
+		Routes:     slices.Concat(plans.Routes(), r.stacks.Routes()),
+		PeerRoutes: r.stacks.PeerRoutes(),
+		Steps:      []pipeline.Step{stackapi.AddedMountsStep(), stackhistory.Step(), stackhistory.SweepStep(a.State)},
+		Problems:   stackstate.Problems,
 	}
 }
 

@@ -301,9 +301,14 @@ func (c *Controller) Wait(ctx context.Context) error {
 	if in.Config == nil || !hasHealthcheck(in.Config.Healthcheck) {
 		tick.Stop()
 	}
+	recheck, stop := c.rechecks()
+	defer stop()
 	look, news := c.watchPorts(ctx, in.Config)
 	for news == nil {
 		select {
+		case <-recheck:
+			c.heard.watched, c.heard.probe.runsSince = time.Now(), time.Now()
+			look, news = c.watchPorts(ctx, in.Config)
 		case <-look:
 			look, news = c.watchPorts(ctx, in.Config)
 		case err = <-exits:

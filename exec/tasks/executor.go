@@ -63,6 +63,9 @@ type Executor struct {
 	// choosing is held from the choice of a task's resources until its container exists.
 	choosing sync.Mutex
 
+	// waiting has a channel for each controller whose task runs: see [Executor.Recheck].
+	waiting sync.Map
+
 	fallbacks fallbacks
 	carriers  carriers
 }

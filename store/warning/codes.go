@@ -47,6 +47,7 @@ const (
 	BuiltImageMissing  Code = "built-image-missing"
 	NewerImageNotTaken Code = "newer-image-not-taken"
 	DataStoreKept      Code = "data-store-kept"
+	BindNotRolledBack  Code = "bind-not-rolled-back"
 	ImageOlder         Code = "image-older"
 	ImageLookup        Code = "image-lookup"
 	ImageMissing       Code = "image-missing"

@@ -16,6 +16,7 @@ import (
 	"skep/admin"
 	"skep/admin/api"
 	"skep/admin/engine/httpapi"
+	"skep/admin/engine/remote"
 	"skep/admin/engine/runapi"
 	"skep/admin/engine/stackplan"
 	"skep/admin/engine/swarmapi"
@@ -29,6 +30,9 @@ type API struct {
 	Services *swarmapi.API
 	Plans    *stackplan.API
 	Runs     *runapi.API
+	Nodes    *remote.Client
+	// Recheck makes this node send test requests to the tasks of a service again. If it is nil, no node is told to.
+	Recheck func(serviceID string)
 	// Self serves the node's whole API, through which a deploy creates networks, secrets and volumes, and asks other
 	// nodes. If it is nil, no release is stored or run.
 	Self http.Handler

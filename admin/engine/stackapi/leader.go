@@ -141,11 +141,16 @@ func (a *API) run(ctx context.Context, s store.Proposer, r *object.Release) erro
 	// and the next one reads the new specs.
 	saved := object.Copy(r)
 	dataStores := a.updatedDataStores(ctx, s.Snapshot(), r)
+	var rechecked time.Time
 	runner := release.Runner{
 		Look: func(context.Context) (release.State, error) {
 			snap := s.Snapshot()
 			if stored := currentVersion(snap, r); stored != nil { // a repeated deploy may have set AtOnce meanwhile
 				r.AtOnce = stored.AtOnce
+			}
+			if time.Since(rechecked) >= recheckInterval {
+				a.recheckRoutes(ctx, snap, r)
+				rechecked = time.Now()
 			}
 			state := stackstate.Stack(snap, r.Stack)
 			state.DataStores = dataStores

@@ -21,8 +21,10 @@ import (
 	"skep/admin/release"
 	"skep/exec/filetree"
 	"skep/store"
+	"skep/store/datapath"
 	"skep/store/errkind"
 	"skep/store/object"
+	"skep/store/warning"
 )
 
 // Each deploy of a stack is stored as a numbered release, with the specs of its services. A rollback restores the specs
@@ -73,6 +75,7 @@ func (a *API) planRollback(ctx context.Context, stack string, req api.RollbackRe
 	r.Compose, r.Variables, r.Mounts = target.Compose, target.Variables, target.Mounts
 	r.Commit = target.Commit
 	plan.Warnings, _ = plan.Warnings.Split() // the deploy of the target has shown the others
+	plan.Warnings = append(plan.Warnings, boundCodeWarnings(r, last)...)
 	r.Warnings = plan.Warnings.Texts()
 	for _, name := range upgraded {
 		r.Warnings = append(r.Warnings, whyUpgradeStays(name, target))
@@ -96,6 +99,22 @@ func (a *API) planRollback(ctx context.Context, stack string, req api.RollbackRe
 		reply.Warnings = append(reply.Warnings, fmt.Sprintf("release %d is not known to work: its outcome is %q", target.Number, target.Outcome))
 	}
 	return reply, err
+}
+
+// boundCodeWarnings warns of the bind mounts that may have the code of a newer commit than that of a rollback.
+func boundCodeWarnings(r, last *object.Release) (list warning.List) {
+	for _, step := range r.Steps {
+		if step.Action != object.StepUpdate || r.Commit == "" || r.Commit == last.Commit {
+			continue
+		}
+		for _, m := range object.MountsOf(&step.Spec.TaskTemplate) {
+			if m.Type == mount.TypeBind && datapath.Is(m.Source) {
+				list = append(list, warning.New(warning.BindNotRolledBack, step.Name+" "+m.Source,
+					"service %s bind-mounts %s, which a rollback does not change: if its code is there, check out commit %s on its node, and deploy again", step.Name, m.Source, r.Commit))
+			}
+		}
+	}
+	return list
 }
 
 // rejectVolumeSwitches returns an error if a rollback would switch a service from its current data to older data.
