@@ -96,6 +96,7 @@ func (m *manager) keepsFile(b *browser) {
 	b.fill("dialog [name=password]", "sésame")
 	b.confirm()
 	b.fill("[name=compose]", "services: {web: {image: 'own.example.com/web:${TAG}'}, open: {image: own/web}}")
+	b.do(chromedp.Click("[name=partly]"))
 	b.press("button", "Preview")
 	b.press(".primary", "Deploy")
 	b.see("td", "shop_open", "own.example.com/web")

@@ -146,7 +146,8 @@ func (w *Watcher) convicts(ctx context.Context, releases []*object.Release, step
 	if since.IsZero() || time.Since(since) < found.proof || found.seen.Sub(since) < overlap {
 		return false
 	}
-	step.Bystander = false
+	// It has served, and must do so again to count as recovered.
+	step.Bystander, step.MustAnswer = false, step.MustAnswer || hasRoutes(step.Spec)
 	step.Fails, step.State, step.Task = true, found.state, found.failedTask
 	consequence := "Its old version works"
 	if obstacle != "" {

@@ -31,10 +31,11 @@ func (e *Engine) isPublished(address netip.AddrPort) bool {
 	})
 }
 
+// isOwnAddress reports whether the node has an address, in which case a socket can be bound to it.
 func isOwnAddress(ip netip.Addr) bool {
-	own, _ := net.InterfaceAddrs() // without them, only loopback counts
-	return ip.IsLoopback() || slices.ContainsFunc(own, func(a net.Addr) bool {
-		prefix, err := netip.ParsePrefix(a.String())
-		return err == nil && prefix.Addr() == ip
-	})
+	conn, err := net.ListenUDP("udp", net.UDPAddrFromAddrPort(netip.AddrPortFrom(ip, 0)))
+	if err == nil {
+		_ = conn.Close()
+	}
+	return err == nil || ip.IsLoopback()
 }

@@ -18,9 +18,9 @@ func inGap(r proxy.Route) proxy.Route {
 	return r
 }
 
-func awaitHeld(t *testing.T, s *proxy.Server, n int) {
+func awaitHeld(t *testing.T, s *proxy.Server) {
 	t.Helper()
-	pt.Await(t, fmt.Sprint(n, " requests are held"), func() bool { return s.Held() == n })
+	pt.Await(t, "a request is held", func() bool { return s.Held() == 1 })
 }
 
 // counting is a backend that returns the body of each request.
@@ -53,7 +53,7 @@ func TestGap_SendsHeldRequestsOnOnce(t *testing.T) {
 			go func() {
 				got <- pt.Do(pt.Client(t, tt.http2), pt.Must(http.NewRequest(http.MethodPost, "https://a.test/", strings.NewReader(body))))
 			}()
-			awaitHeld(t, s, 1)
+			awaitHeld(t, s)
 			backend, seen := counting(t)
 			route.Backends, route.Port = []netip.AddrPort{backend}, backend.Port()
 			s.Set(pt.Config(route))
@@ -66,7 +66,7 @@ func TestGap_SendsHeldRequestsOnOnce(t *testing.T) {
 func TestGap_HoldsAWebSocket(t *testing.T) {
 	s, c := serve(t, plain(inGap(pt.Route("a.test", "/")))), local(t)
 	fmt.Fprint(c, "GET / HTTP/1.1\r\nHost: a.test\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\n")
-	awaitHeld(t, s, 1)
+	awaitHeld(t, s)
 	s.Set(plain(pt.Route("a.test", "/", pt.Backend(t, func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Connection", "Upgrade")
 		w.Header().Set("Upgrade", "websocket")
@@ -79,7 +79,7 @@ func TestGap_HoldsTheQuestionToAnAuthorizer(t *testing.T) {
 	app := labelled(pt.Route("a.test", "/", pt.Backend(t, pt.Says("secret"))), "forward-auth=http://auth.test/")
 	s, c := serve(t, plain(app, inGap(pt.Route("auth.test", "/")))), local(t)
 	fmt.Fprint(c, "GET / HTTP/1.1\r\nHost: a.test\r\n\r\n")
-	awaitHeld(t, s, 1)
+	awaitHeld(t, s)
 	s.Set(plain(app, pt.Route("auth.test", "/", pt.Backend(t, http.NotFound))))
 	pt.Equal(t, "the answer", c.answer(), "404")
 }
@@ -110,7 +110,7 @@ func TestGap_HoldsNothingThatATaskMayHaveRead(t *testing.T) {
 func TestGap_DropsTheUploadOfAClientThatHasLeft(t *testing.T) {
 	s, c := serve(t, plain(inGap(pt.Route("a.test", "/")))), local(t)
 	fmt.Fprint(c, "POST / HTTP/1.1\r\nHost: a.test\r\nContent-Length: 5\r\n\r\norder")
-	awaitHeld(t, s, 1)
+	awaitHeld(t, s)
 	c.Close()
 	backend, seen := counting(t)
 	s.Set(plain(pt.Route("a.test", "/", backend)))
