@@ -192,7 +192,7 @@ func notServingStatus(t Task) serviceStatus {
 		why = "it listens on none of its ports"
 		remedy = ". Make it listen on 0.0.0.0, or correct or remove the ports in the Compose file"
 	}
-	return serviceStatus{condition: notServing, state: "does not serve: " + why + remedy, notServingReason: why, failedTask: t.ID}
+	return serviceStatus{condition: notServing, state: "does not serve: " + why + remedy, notServingReason: why, failedTask: t.ID, response: t.Served.Response}
 }
 
 // hasPorts reports whether a service has a route or a published port.
