@@ -372,3 +372,23 @@ func TestRollback_NamesTheCommitForCodeInABindMount(t *testing.T) {
 		t.Errorf("got %q", got)
 	}
 }
+
+func TestRule11_ARepeatedDeployUndoesNothingThatItHasNotChanged(t *testing.T) {
+	w := newReleaseSwarm(t)
+	w.release(idle("web", "1"))
+	w.end(object.Succeeded)
+	w.release(idle("web", "2"))
+	w.end(object.Failed)
+	w.m.store.Write(t, func(tx *store.Tx) {
+		retry := object.Copy(tx.Base().LastRelease("s"))
+		retry.ID, retry.Meta, retry.Number = object.ReleaseID("s", 3), swarm.Meta{}, 3
+		retry.Retry, retry.Atomic, retry.Steps[0].Action = true, true, object.StepKeep
+		tx.Create(retry)
+	})
+	for ch := w.m.store.Since(0); ch.Snapshot.LastRelease("s").Atomic; ch = w.m.store.Since(0) {
+		<-ch.Changed
+	}
+	if last := w.m.store.Snapshot().LastRelease("s"); last.IsRollback() || !strings.Contains(last.Error, "has changed nothing") {
+		t.Errorf("the last release is %d, from %d: %s", last.Number, last.Origin, last.Error)
+	}
+}

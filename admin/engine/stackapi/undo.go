@@ -27,6 +27,11 @@ func (a *API) undo(ctx context.Context, s store.Proposer, r *object.Release) err
 	if target == nil { // its user may only have to run a migration
 		return keepFailed(ctx, s, r, "It stays in place, because no earlier release has worked")
 	}
+	// A repeated deploy must not cause the rollback that the watch has left to a user.
+	changesNothing := !slices.ContainsFunc(r.Steps, func(step object.ReleaseStep) bool { return step.Changes() })
+	if r.Retry && changesNothing {
+		return keepFailed(ctx, s, r, fmt.Sprintf("It is not rolled back, because it has changed nothing. To return to release %d, run 'skep stack rollback %s'", target.Number, r.Stack))
+	}
 	upgraded := a.upgradedDataStores(ctx, snap, r, release.Whole(target, snap.History(r.Stack)))
 	// The other services could not work without it.
 	if i := slices.IndexFunc(upgraded, func(name string) bool { return r.Step(name).Fails }); i >= 0 {
