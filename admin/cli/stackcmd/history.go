@@ -93,7 +93,7 @@ func printHistory(w io.Writer, stack string, history api.History, now time.Time)
 	}
 	printLines(w, last.Withheld)
 	for _, s := range last.Services {
-		if last.Outcome == object.Deploying && s.Action != object.StepKeep && s.State != "" {
+		if last.Outcome == object.Deploying && (s.Action != object.StepKeep || s.Waits) && s.State != "" {
 			fmt.Fprintln(w, progressLine(s))
 		}
 	}
