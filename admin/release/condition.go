@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/moby/moby/api/types/swarm"
@@ -219,8 +218,8 @@ func otherSpecStatus(live *swarm.Service, t taskGroups) serviceStatus {
 func pausedStatus(live *swarm.Service, t taskGroups) serviceStatus {
 	status := failureStatus(failed, "its update is paused", whyUpdateFailed(t))
 	// A task that has failed its requests was stopped, and only the update's message still has its error.
-	if _, why, hasCause := strings.Cut(live.UpdateStatus.Message, ": "); status.failedTask == "" && hasCause {
-		status.state += ": " + why
+	if status.failedTask == "" {
+		status.state = cmp.Or(live.UpdateStatus.Message, status.state)
 	}
 	return status
 }
