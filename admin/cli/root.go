@@ -111,6 +111,7 @@ func extend(root *cobra.Command, docker command.Cli) {
 	stackcmd.Extend(root, docker)
 	servicecmd.ExtendStats(find(root, "stats"), docker)
 	servicecmd.ExtendUpdate(find(root, "service update"), docker)
+	servicecmd.FailIfRolledBack(find(root, "service update"), docker)
 	servicecmd.KeepLogOptions(find(root, "service create"), docker)
 	servicecmd.KeepLogOptions(find(root, "service update"), docker)
 	refuseSwapUpdates(find(root, "service update"))
