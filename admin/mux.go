@@ -12,6 +12,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"skep/admin/redact"
 )
 
 // MaxBody limits a request's body in bytes, unless its route streams. The largest
@@ -115,9 +117,10 @@ func (m *Mux) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 }
 
 // guard returns the route's handler behind the audit log, the check of the role
-// and the limit of the body.
+// and the limit of the body. A viewer gets its reply without the values of variables.
 func (m *Mux) guard(route Route) http.Handler {
 	params := wildcards(route.Pattern)
+	forViewers := redact.Handler(route.Handler)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		caller := Caller(r.Context())
 		if route.Mutates {
@@ -140,6 +143,10 @@ func (m *Mux) guard(route Route) http.Handler {
 		}
 		if err := route.checkDryRun(r); err != nil {
 			refuse(w, http.StatusBadRequest, err.Error())
+			return
+		}
+		if caller.Role == Viewer {
+			forViewers.ServeHTTP(w, r)
 			return
 		}
 		route.Handler.ServeHTTP(w, r)

@@ -13,7 +13,7 @@ type Role int
 // The roles, from the lowest to the highest.
 const (
 	Nobody Role = iota
-	// Viewer sees everything but tokens and keys.
+	// Viewer sees everything but tokens, keys and what package redact hides.
 	Viewer
 	// Operator also changes services, nodes, images and containers.
 	Operator

@@ -33,7 +33,7 @@ func TestCommand_HasTheConnectionAndRoleOfTheCommandLine(t *testing.T) {
 	if err := errors.Join(os.WriteFile(filepath.Join(path, "ssh"), ssh, 0o700), os.Symlink(binary, filepath.Join(path, "skep"))); err != nil {
 		t.Fatal(err)
 	}
-	for flag, want := range map[string]string{"--context=bobs": `"User":"bob","Role":"viewer"`, "--host=ssh://127.0.0.1": `"Role":"admin"`} {
+	for flag, want := range map[string]string{"--context=bobs": `"Role":"viewer".*"User":"bob"`, "--host=ssh://127.0.0.1": `"Role":"admin"`} {
 		t.Run(flag, func(t *testing.T) {
 			cmd := skep.Command(flag, "dashboard")
 			cmd.Env, cmd.Stderr = append(cmd.Env, "PATH="+path), t.Output()
@@ -42,7 +42,7 @@ func TestCommand_HasTheConnectionAndRoleOfTheCommandLine(t *testing.T) {
 				t.Fatal(err)
 			}
 			url, _ := out.ReadString('\n')
-			if got := firstEvent(t, n.Client(), strings.TrimSpace(url)); !strings.Contains(got, want) {
+			if got := firstEvent(t, n.Client(), strings.TrimSpace(url)); !regexp.MustCompile(want).MatchString(got) {
 				t.Errorf("no %s in %s", want, got)
 			}
 			if err := errors.Join(cmd.Process.Signal(os.Interrupt), cmd.Wait()); err != nil {

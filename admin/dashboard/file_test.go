@@ -66,8 +66,9 @@ func TestFile_FollowsItsStack(t *testing.T) {
 
 	m.role.Store(int64(admin.Viewer))
 	m.expect(t, post, api.StackFile{Compose: "three"}, "403")
-	m.expect(t, get, nil, `{"Compose":"two","By":"alice"`)
+	m.expect(t, get, nil, `{"By":"alice","Compose":"",`)
 	m.role.Store(int64(admin.Operator))
+	m.expect(t, get, nil, `{"Compose":"two","By":"alice"`)
 
 	m.change(t, "s_a", func(s *swarm.ServiceSpec) { s.TaskTemplate.ForceUpdate++ })
 	m.change(t, "s_b", func(s *swarm.ServiceSpec) { s.Mode.Replicated.Replicas = new(uint64(2)) })
@@ -104,7 +105,11 @@ func TestFile_ShowsVariablesOnlyToThoseWhoMayKnowThem(t *testing.T) {
 		m.role.Store(int64(tt.by))
 		m.expect(t, "POST /skep/stacks/s/file", api.StackFile{Compose: tt.text, Variables: map[string]string{"KEY": "hush"}}, `200 OK {"Compose":""}`)
 		m.role.Store(int64(tt.reader))
-		m.expect(t, "GET /skep/stacks/s/file", nil, `",`+tt.want+"}")
+		end := "}"
+		if tt.reader == admin.Viewer { // it does not get the text either
+			end = `,"NotKept":"it may contain passwords, so only operators and admins can see it"}`
+		}
+		m.expect(t, "GET /skep/stacks/s/file", nil, `",`+tt.want+end)
 	}
 	m.role.Store(int64(admin.Operator))
 	m.expect(t, "POST /skep/stacks/s/file", api.StackFile{Compose: "other"}, "only admins can replace its Compose file")

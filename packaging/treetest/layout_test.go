@@ -70,7 +70,7 @@ func may() map[string][]string {
 		// It refuses at the deploy what a node's engine would refuse.
 		"admin/engine/swarmapi": {"admin", "store", "pki", "exec/runspec"},
 		// The command line links docker/cli: only main may pay for it.
-		"admin/cli": {"admin/api", "admin/compose", "admin/config", "admin/dashboard", "admin/dockerraft", "admin/mounts", "admin/osimage", "admin/problems", "admin/release", "admin/rights", "store/cron", "store/migration", "store/object", "pki"},
+		"admin/cli": {"admin/api", "admin/compose", "admin/config", "admin/dashboard", "admin/dockerraft", "admin/mounts", "admin/osimage", "admin/problems", "admin/redact", "admin/release", "admin/rights", "store/cron", "store/migration", "store/object", "pki"},
 		// The command line has them, too.
 		"admin/release":  {"admin/api", "store/object"},
 		"admin/mounts":   {"admin/api", "admin/compose", "admin/release", "store/object"},

@@ -13,11 +13,12 @@ import (
 
 	"skep/admin/api"
 	"skep/admin/cli/apiclient"
+	"skep/admin/redact"
 )
 
 func diffCommand(docker command.Cli) *cobra.Command {
 	var in input
-	var prune bool
+	var prune, showValues bool
 	cmd := &cobra.Command{
 		Use:   "diff [OPTIONS] STACK",
 		Short: "Show what deploying a Compose file would change",
@@ -38,7 +39,7 @@ func diffCommand(docker command.Cli) *cobra.Command {
 			}
 			warn(docker, slices.Concat(warnings, plan.Warnings, plan.Withheld)...)
 			printLines(docker.Out(), plan.Notes)
-			printSteps(docker.Out(), plan.Steps)
+			printSteps(docker.Out(), plan.Steps, showValues)
 			if in.hasBuilds {
 				fmt.Fprintln(docker.Out(), "Services with a build section also change if the build produces a new image.")
 			}
@@ -48,6 +49,7 @@ func diffCommand(docker command.Cli) *cobra.Command {
 	cmd.Flags().StringSliceP(filesFlag, "c", nil, `Path to a Compose file, or "-" to read from stdin`)
 	in.addFlags(cmd)
 	cmd.Flags().BoolVar(&prune, "prune", false, "Show the services that are no longer referenced as removed")
+	cmd.Flags().BoolVar(&showValues, "show-values", false, "Show the values of variables and commands, which may contain passwords")
 	return cmd
 }
 
@@ -80,11 +82,14 @@ func (in *input) request(cmd *cobra.Command, docker command.Cli, name string) (r
 }
 
 // printSteps prints the steps and their changes. It never prints a step's body, which has the data of a secret.
-func printSteps(w io.Writer, steps []api.StackStep) {
-	changes := 0
+func printSteps(w io.Writer, steps []api.StackStep, showValues bool) {
+	changes, hasHidden := 0, false
 	for _, step := range steps {
 		fmt.Fprintln(w, apiclient.Printable(fmt.Sprintf("%-6s %s %s", step.Action, step.Kind, step.Name)))
 		for _, c := range step.Changes {
+			if !showValues && redact.IsHidden(c.Field) { // the output often goes to the log of a CI job
+				c, hasHidden = withoutValues(c), true
+			}
 			fmt.Fprintln(w, "  "+apiclient.Printable(strings.ReplaceAll(describe(c), "\n", `\n`)))
 		}
 		if step.Action != api.StepKeep {
@@ -96,6 +101,19 @@ func printSteps(w io.Writer, steps []api.StackStep) {
 	} else {
 		fmt.Fprintln(w, english.Plural(changes, "change", "")+".")
 	}
+	if hasHidden {
+		fmt.Fprintln(w, "To see the hidden values, add --show-values.")
+	}
+}
+
+func withoutValues(c api.StackChange) api.StackChange {
+	if c.From != "" {
+		c.From = redact.Hidden
+	}
+	if c.To != "" {
+		c.To = redact.Hidden
+	}
+	return c
 }
 
 func printLines(w io.Writer, lines []string) {

@@ -15,7 +15,7 @@ import (
 )
 
 // The swarm stores the Compose file of a stack, with the values of its variables, so that the dashboard can show it and
-// deploy it again. Users with the role viewer can read that file, so it must not reveal secrets. This file decides what
+// deploy it again. Operators can read that file, so it must not reveal secrets. This file decides what
 // is sent.
 
 // fileOf returns the file that the swarm is to keep for a project. Several Compose files are merged into one.

@@ -300,7 +300,7 @@ func TestRequest_GivesANodeWhatTheDashboardWould(t *testing.T) {
 
 func TestPrintSteps_ShowsChangesAndNoBodies(t *testing.T) {
 	var got strings.Builder
-	printSteps(&got, []api.StackStep{
+	steps := []api.StackStep{
 		{Kind: "network", Name: "s_default", Action: api.StepKeep},
 		{Kind: "secret", Name: "s_key", Action: api.StepCreate, Body: "sesame"},
 		{Kind: "service", Name: "s_web", Action: api.StepUpdate, Changes: []api.StackChange{
@@ -308,7 +308,8 @@ func TestPrintSteps_ShowsChangesAndNoBodies(t *testing.T) {
 			{Field: "TaskTemplate.ContainerSpec.Env.A", To: "A=1\n\x1b[2J"},
 			{Field: "TaskTemplate.ContainerSpec.Labels.b", From: "c"},
 		}},
-	})
+	}
+	printSteps(&got, steps, true)
 	const want = `keep   network s_default
 create secret s_key
 update service s_web
@@ -319,6 +320,11 @@ update service s_web
 `
 	if got.String() != want {
 		t.Errorf("got\n%s", &got)
+	}
+	got.Reset()
+	printSteps(&got, steps, false)
+	if got.String() != strings.Replace(want, `A=1\n?[2J`, "***", 1)+"To see the hidden values, add --show-values.\n" {
+		t.Errorf("by default, got\n%s", &got)
 	}
 }
 

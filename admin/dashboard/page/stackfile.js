@@ -21,7 +21,7 @@ export const byHand = (changes) => changes.map(({ Name, Action }) => `${Name} wa
 /** @param {StackFile} [file] */
 export function origin(file) {
   if (!file) return null;
-  if (file.NotKept) return h('p.origin', `This swarm does not store the Compose files of stacks yet: ${file.NotKept}.`);
+  if (file.NotKept) return h('p.origin', `The Compose file is not available: ${file.NotKept}.`);
   if (!file.Compose) return h('p.origin', 'This stack has no stored Compose file. The file is stored when you deploy here or with "skep stack deploy", but not with "docker stack deploy".');
   return [
     file.By && h('p.origin', `Deployed from its Compose file by ${file.By} `, when(new Date(file.Deployed ?? 0)), '.'),

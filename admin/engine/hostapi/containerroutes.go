@@ -47,10 +47,11 @@ func (a *ContainerAPI) reachableRoutes(wrap func(pattern string, h httpapi.Handl
 		return a.Router.Write(admin.Admin, pattern, wrap(pattern, h))
 	}
 	exec := func(pattern string, h httpapi.Handler) admin.Route { return a.execRoute(pattern, h, wrap(pattern, h)) }
-	const wait, stat = "POST /containers/{id}/wait", "HEAD /containers/{id}/archive"
+	const top, wait, stat = "GET /containers/{id}/top", "POST /containers/{id}/wait", "HEAD /containers/{id}/archive"
 	return []admin.Route{
 		read(remote.InspectPattern, a.containerInspect),
-		read("GET /containers/{id}/top", a.containerTop),
+		// The command lines of processes may have passwords.
+		{Pattern: top, Role: admin.Operator, Handler: a.Router.Serve(wrap(top, a.containerTop))},
 		read("GET /containers/{id}/stats", a.containerStats),
 		a.Router.Wait(wait, wrap(wait, a.containerWait)),
 		a.forRun(httpapi.Stream(enter("POST /containers/{id}/attach", a.containerAttach)), true),

@@ -11,6 +11,7 @@ import (
 	"sync"
 
 	"skep/admin"
+	"skep/admin/redact"
 )
 
 // The content types of streams: raw, or with stdout and stderr in frames.
@@ -85,6 +86,9 @@ func ServerSentEvents(w http.ResponseWriter, r *http.Request) (send func(event a
 	out = Flushing(out, flush)
 	return func(event any) error {
 		text, err := json.Marshal(event)
+		if err == nil && admin.Caller(r.Context()).Role == admin.Viewer { // the mux sees only the compressed stream
+			text, err = redact.JSON(text)
+		}
 		if err == nil {
 			_, err = fmt.Fprintf(out, "data: %s\n\n", text)
 		}

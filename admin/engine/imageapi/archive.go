@@ -5,9 +5,12 @@ import (
 	"io"
 	"net/http"
 
+	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/jsonstream"
 
+	"skep/admin"
 	"skep/admin/engine/httpapi"
+	"skep/store/errkind"
 )
 
 // imageLoad loads an archive. Unless the client requests progress, the reply begins when
@@ -43,6 +46,10 @@ func (a *API) imageSave(w http.ResponseWriter, r *http.Request) error {
 }
 
 func (a *API) save(w http.ResponseWriter, r *http.Request, names []string) error {
+	// An archive has the image's variables and files. Viewers get here through the route that also inspects an image.
+	if admin.Caller(r.Context()).Role < admin.Operator {
+		return errkind.Errorf(errdefs.ErrPermissionDenied, "access denied: only an operator or an admin may save images")
+	}
 	for _, name := range names {
 		refs, err := a.localTags(r.Context(), name)
 		if err != nil {

@@ -18,7 +18,7 @@ func (a *API) imageRoutes() []admin.Route {
 	return []admin.Route{
 		a.Router.Read("GET /images/json", a.imageList),
 		a.Router.Read("GET /images/search", a.imageSearch),
-		a.Router.Read("GET /images/get", a.imageSave),
+		{Pattern: "GET /images/get", Role: admin.Operator, Handler: a.Router.Serve(a.imageSave)},
 		a.Router.Read("GET /images/{name...}", a.imageGet),
 		httpapi.Stream(a.Router.Write(admin.Operator, "POST /images/create", a.imageCreate)),
 		httpapi.Stream(a.Router.Write(admin.Operator, "POST /images/load", a.imageLoad)),

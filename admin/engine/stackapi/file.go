@@ -27,8 +27,8 @@ import (
 // Nothing that runs depends on the file, so if it cannot be stored, the reply gives the reason in a field, and the
 // request does not fail.
 
-// showFile replies with the file that a stack was last deployed from. Viewers may read it, just as they may read the
-// environment variables of services.
+// showFile replies with the file that a stack was last deployed from. Viewers get the names of its variables, but
+// not its text, which may have their values.
 func (a *API) showFile(w http.ResponseWriter, r *http.Request) error {
 	s, err := a.State.Read(r.Context())
 	if err != nil {
@@ -46,7 +46,10 @@ func (a *API) showFile(w http.ResponseWriter, r *http.Request) error {
 		file = fileOf(s, last)
 		file.Variables, file.Missing, file.Supplied = variablesFor(last.Variables, role)
 	}
-	if role < admin.Admin && hasSecretData(file.Compose) {
+	switch {
+	case role < admin.Operator && file.Compose != "":
+		file.Compose, file.NotKept = "", "it may contain passwords, so only operators and admins can see it"
+	case role < admin.Admin && hasSecretData(file.Compose):
 		file = api.StackFile{NotKept: "it contains the value of a secret, so only admins can see it", Supplied: file.Supplied}
 	}
 	return httpapi.WriteJSON(w, http.StatusOK, file)

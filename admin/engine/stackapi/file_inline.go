@@ -9,7 +9,7 @@ import (
 	"gopkg.in/yaml.v3"
 )
 
-// A Compose file can hold the data of a secret in its own text, under secrets.NAME.content. Viewers may read the kept
+// A Compose file can hold the data of a secret in its own text, under secrets.NAME.content. Operators may read the kept
 // file of a stack, but must not learn secrets, so such a file is shown only to admins.
 
 // onlyVariable matches a text that is one variable without a default, whose value is not in the file.

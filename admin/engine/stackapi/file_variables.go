@@ -28,7 +28,7 @@ func variablesOf(sent api.StackFile, by admin.Role) (_ *object.StackVariables, n
 	if size > api.MaxStackFile || len(sent.Variables)+len(sent.Missing) > api.MaxStackVariables {
 		return nil, "there are too many, or they are too long"
 	}
-	// A value that ends up in a service's spec is visible to everybody anyway. But the file, or one that it includes,
+	// A value that ends up in a service's spec is visible to operators anyway. But the file, or one that it includes,
 	// may turn a value into a secret that only admins may know, such as the password of the backups. Searching the
 	// text for these words errs on the safe side.
 	mayMakeSecrets := strings.Contains(sent.Compose, "secrets") || strings.Contains(sent.Compose, "include")
