@@ -131,6 +131,50 @@ func TestContext_UseCounts(t *testing.T) {
 	}
 }
 
+func TestContext_TheMostRecentChoiceWinsForSkep(t *testing.T) {
+	dir, do := operator(t)
+	for _, name := range []string{"laptop", "staging", "prod"} {
+		do("context create %s --docker host=unix:///%[1]s.sock", name)
+	}
+	// dockerUses does what "docker context use" does.
+	dockerUses := func(name string) {
+		if err := os.WriteFile(filepath.Join(dir, "config.json"), fmt.Appendf(nil, `{"currentContext":%q}`, name), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	expect := func(after, skep, docker string) {
+		t.Helper()
+		file, err := dockerconfig.Load(dir)
+		if got := do("context show").out; err != nil || got != skep+"\n" || file.CurrentContext != docker {
+			t.Errorf("after %s, skep uses %q and docker %q: %v", after, got, file.CurrentContext, err)
+		}
+	}
+	dockerUses("laptop")
+	if got := do("context use --skep-only prod"); !strings.Contains(got.out, "'docker --context prod'") {
+		t.Errorf("got %+v", got)
+	}
+	expect("skep's own choice", "prod", "laptop")
+	do("context use --skep-only typo")
+	expect("a typo", "prod", "laptop")
+	t.Setenv("DOCKER_CONTEXT", "staging")
+	expect("DOCKER_CONTEXT", "staging", "laptop")
+	t.Setenv("DOCKER_CONTEXT", "")
+	t.Setenv("DOCKER_HOST", "unix:///other.sock")
+	expect("DOCKER_HOST", "default", "laptop")
+	t.Setenv("DOCKER_HOST", "")
+	expect("the variables are gone", "prod", "laptop")
+	dockerUses("staging")
+	expect("docker's choice", "staging", "staging")
+	dockerUses("laptop")
+	expect("docker's return", "laptop", "laptop")
+	do("context use --skep-only prod")
+	do("context use laptop")
+	expect("a choice for both", "laptop", "laptop")
+	do("context use --skep-only prod")
+	do("context rm -f prod")
+	expect("a removal", "laptop", "laptop")
+}
+
 func TestContext_KeepsItsKeysAtANewAddress(t *testing.T) {
 	_, do := operator(t)
 	restored := newTLSNode(t, "new", do("credentials prod --host %s", deadAddress(t)).out)

@@ -130,7 +130,7 @@ func makeCredentials(cli command.Cli, stdout io.Writer, swarm string, o credenti
 		c.fields = connect.WithPinsOf(cli.ContextStore(), swarm, c.fields)
 	}
 	if o.output != "" && c.host == "" {
-		return errors.New("--output: the address of a manager is not known yet; specify it with --host. For a swarm that is already running, use 'skep credentials add USER'")
+		return errors.New("--output: the address of a manager is not known yet; specify it with --host. For a swarm that is already running, use 'skep credentials add USER --role ROLE'")
 	}
 	if o.output == "" {
 		if o.nodeFile == "" {
@@ -144,7 +144,7 @@ func makeCredentials(cli command.Cli, stdout io.Writer, swarm string, o credenti
 		note(cli, "Created the CAs of %s in %s. Keep them: they are needed to sign further certificates.", swarm, dir)
 	}
 	if fresh && o.output != "" {
-		note(cli, "WARNING: no node trusts these new CAs yet. For a swarm that is already running, use 'skep credentials add USER'.")
+		note(cli, "WARNING: no node trusts these new CAs yet. For a swarm that is already running, use 'skep credentials add USER --role ROLE'.")
 	}
 	return o.issue(cli, swarm, all, c)
 }
@@ -188,7 +188,7 @@ func (o credentialsOptions) issue(cli command.Cli, swarm string, all authorities
 		return err
 	}
 	if err = c.save(swarm, cli.ContextStore()); err == nil {
-		note(cli, "The context %s connects to %s %s. %s, try:\n\n    skep --context %s node ls", swarm, c.host, holderOf(made), given, swarm)
+		note(cli, "The context %s connects to %s %s. %s, try one of these:\n\n    skep --context %[1]s node ls\n    docker --context %[1]s node ls", swarm, c.host, holderOf(made), given)
 	}
 	return err
 }

@@ -97,7 +97,7 @@ func TestCredentials_MakeNoAuthoritiesForATypo(t *testing.T) {
 			t.Errorf("%s: %+v", name, got)
 		}
 	}
-	if got := do("credentials new-one --user ci --host 10.0.0.1 --output %s", filepath.Join(t.TempDir(), "ci")); !strings.Contains(got.stderr, "skep credentials add USER") {
+	if got := do("credentials new-one --user ci --host 10.0.0.1 --output %s", filepath.Join(t.TempDir(), "ci")); !strings.Contains(got.stderr, "skep credentials add USER --role ROLE") {
 		t.Errorf("a context that no node takes: %+v", got)
 	}
 }

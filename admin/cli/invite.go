@@ -42,6 +42,9 @@ The context still works after a restore. Other certificates keep working.`,
 			if o.user = args[0]; strings.TrimSpace(o.user) == "" {
 				return errors.New("the name of the user is empty")
 			}
+			if o.role == "" { // no role is a safe default for somebody else
+				return errors.New("specify the user's role: '--role viewer' to look, '--role operator' to deploy, or '--role admin' to be root on every node")
+			}
 			if o.exec && o.role != "operator" {
 				return errors.New("--exec needs --role operator: admins can always use exec, and viewers never can")
 			}
@@ -52,7 +55,7 @@ The context still works after a restore. Other certificates keep working.`,
 		},
 	}
 	cmd.Flags().StringArrayVar(&o.hosts, "host", nil, "Address or DNS name at which the user reaches a manager; repeat it for more (default: the managers' addresses, reachable public ones first)")
-	cmd.Flags().StringVar(&o.role, "role", "admin", `Role of the user ("admin", "operator", "viewer")`)
+	cmd.Flags().StringVar(&o.role, "role", "", `Role of the user ("admin", "operator", "viewer"); required`)
 	cmd.Flags().BoolVar(&o.exec, "exec", false, "Let an operator run commands in the containers of services that have no access to the host")
 	o.expiryFlag(cmd)
 	cmd.Flags().StringVarP(&o.output, "output", "o", "", "The file to write (default: USER.dockercontext)")
@@ -208,7 +211,7 @@ func (o credentialsOptions) handOver(ctx context.Context, docker command.Cli, c 
 	if len(known) > 0 {
 		note(docker, "Importing the file replaces the user's existing context. With docker, the user must remove that context first.")
 	}
-	_, err := fmt.Fprintf(docker.Out(), "Keep %s secret: it grants access to %s %s. On the user's computer, run:\n\n    skep context import my-swarm %s\n    skep context use my-swarm\n",
+	_, err := fmt.Fprintf(docker.Out(), "Keep %s secret: it grants access to %s %s. On the user's computer, run:\n\n    skep context import my-swarm %s\n    skep context use --skep-only my-swarm\n\nWith docker, use 'docker --context my-swarm'.\n",
 		o.output, c.host, holderOf(made.Certificate), filepath.Base(o.output))
 	return err
 }

@@ -64,7 +64,7 @@ func prepareNodes(ctx context.Context, docker command.Cli, given []string, creat
 		note(docker, "Users are now stored in the swarm. This raised the swarm's format level.")
 	}
 	if isLost := reply.Orphaned && len(req.Proofs) == 0; isLost && !create {
-		return p, errors.New(orphanedContexts + ". Put the previous admin section into this manager's node file, or give each user a new context with 'skep credentials add USER'")
+		return p, errors.New(orphanedContexts + ". Put the previous admin section into this manager's node file, or give each user a new context with 'skep credentials add USER --role ROLE'")
 	} else if isLost {
 		note(docker, "WARNING: %s. Each user needs a new context.", orphanedContexts)
 	}

@@ -40,7 +40,7 @@ stays valid until it expires.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			cert := connect.Certificate(cli.DockerEndpoint().TLSData)
 			if cert == nil || cli.CurrentContext() == command.DefaultContextName {
-				return errors.New("this command needs a context with a certificate: choose one with 'skep --context NAME', or create one with 'skep credentials add USER'")
+				return errors.New("this command needs a context with a certificate: choose one with 'skep --context NAME', or create one with 'skep credentials add USER --role ROLE'")
 			}
 			old := api.UserCertificateOf(cert)
 			o.user, o.role, o.exec = old.User, old.Role, old.Exec

@@ -16,6 +16,7 @@ func (m *manager) deploysChangedSecret(b *browser) {
 		b.press("button", "Deploy a stack")
 		b.fill("[name=name]", "vault")
 		b.fill("[name=compose]", "services: {web: {image: web, secrets: [key]}}\nsecrets: {key: {file: "+file+"}}")
+		b.do(chromedp.Click("[name=partly]")) // no registry has its image
 		b.press("button", "Preview")
 		b.see(".empty", file)
 		b.do(chromedp.SetUploadFiles("[name='"+file+"']", []string{must(filepath.Abs("testdata/" + file))}))

@@ -91,7 +91,7 @@ func obstacles(f facts) (all []obstacle) {
 	}
 	listens := slices.ContainsFunc(f.file.Admin.Listen, func(l config.Listener) bool { return l.Network != "unix" })
 	if f.needsKey && !listens && !f.hasOtherWayIn {
-		add("skep credentials add NAME", "it would wait for a key, and has no address in admin.listen at which to get it")
+		add("skep credentials add NAME --role admin", "it would wait for a key, and has no address in admin.listen at which to get it")
 	}
 	if f.systemLevel < f.swarmLevel {
 		add("skep swarm level  # the level cannot be lowered, so only a worker can run that OS image",

@@ -4,6 +4,7 @@
 // package uses Docker's hosts and contexts, and adds:
 //
 //   - the node on this machine as the default host;
+//   - a current context that is not docker's;
 //   - ssh:// to a machine that has skep but no docker;
 //   - using a context's certificates for another address (--context with -H);
 //   - failover to the context's other managers;
@@ -75,6 +76,14 @@ func (c *CLI) Open(ctx context.Context, cmd *cobra.Command, o *flags.ClientOptio
 	var hosts []string
 	if o.Context != "" && o.Context != command.DefaultContextName {
 		hosts, o.Hosts = o.Hosts, nil
+	}
+	// Docker's "context rm" resets docker's current context if it removes the one that it runs with.
+	if !among(cmd, "context rm") {
+		own, err := ownContext(o)
+		if err != nil {
+			return err
+		}
+		o.Context = cmp.Or(o.Context, own)
 	}
 	if err := initialize(); err != nil {
 		return err

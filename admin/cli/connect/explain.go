@@ -127,7 +127,7 @@ func (f failure) hint() string {
 		return "The node is not part of this swarm, or has not received the swarm's users. An admin can see why with 'skep status'. If the swarm's format level is below 5, an admin must run: skep credentials add-nodes"
 	case down && f.signedBySwarm && f.says("x509: certificate is", "x509: cannot validate"):
 		return "The node's certificate does not include this name or address. A worker can be reached only at the address that 'skep node inspect' shows.\n" +
-			"For a manager, an admin can add the name and create a context for it: skep credentials add USER --host NAME"
+			"For a manager, an admin can add the name and create a context for it: skep credentials add USER --role ROLE --host NAME"
 	case down && f.says("remote error: tls:"):
 		return "The node rejects your certificate. Its node file needs the admin section printed by: " + renew + "\nThat command also issues a new certificate."
 	case down && f.says("certificate signed by unknown authority"):
@@ -145,7 +145,7 @@ func (f failure) hint() string {
 	case down && f.signedBySwarm:
 		return "The node is down, a firewall blocks the connection, or the node has just joined. For a new node in a swarm below format level 5, an admin must run: skep credentials add-nodes"
 	case down && f.context != "" && strings.HasPrefix(f.host, "tcp://"):
-		return "The node is down, a firewall blocks the connection, or its node file has no admin section. To add one to each node and get a context, run as root on a manager: skep credentials add USER"
+		return "The node is down, a firewall blocks the connection, or its node file has no admin section. To add one to each node and get a context, run as root on a manager: skep credentials add USER --role ROLE"
 	}
 	return ""
 }

@@ -108,7 +108,7 @@ func operation() map[string][]string {
 		"notify test":  {"skep notify test ntfy"},
 		"audit":        {"skep audit", "skep audit --user bob --since 24h"},
 		"credentials add": {
-			"skep credentials add alice --host 192.168.1.50",
+			"skep credentials add alice --role admin --host 192.168.1.50",
 			"skep credentials add ci --role operator --expiry 90d",
 		},
 		"audit trim":         {"skep audit trim --older-than 365d", "skep audit trim --keep 10000 --node mgr2"},

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -13,9 +12,9 @@ import (
 	"github.com/docker/cli/cli/command"
 	"github.com/dustin/go-humanize/english"
 	"github.com/moby/moby/api/types/swarm"
-	"github.com/moby/moby/client"
 
 	"skep/admin/cli/apiclient"
+	"skep/admin/cli/connect"
 	"skep/admin/cli/sshconn"
 	"skep/store/pace"
 )
@@ -233,18 +232,7 @@ func (r *run) useContext(ctx context.Context) error {
 	if r.options.name == "" {
 		return nil
 	}
-	file := r.docker.ConfigFile()
-	file.CurrentContext = r.options.name
-	if err := file.Save(); err != nil {
-		return fmt.Errorf("make %s the current context: %w", r.options.name, err)
-	}
-	r.say("The current context of skep and docker is now %q.", r.options.name)
-	for _, variable := range []string{client.EnvOverrideHost, command.EnvOverrideContext} {
-		if value := os.Getenv(variable); value != "" && value != r.options.name {
-			r.warn("%s overrides the current context: unset it, or use 'skep --context %s'.", variable, r.options.name)
-		}
-	}
-	return nil
+	return connect.Choose(r.docker, r.options.name)
 }
 
 func (r *run) say(format string, args ...any) {

@@ -36,7 +36,7 @@ func TestFlashed_ThreeManagersSurviveAPowerCutAndADeadDisk(t *testing.T) {
 	r.fails("skep context inspect prod")
 	r.run(add, `m1 is ready, and advertises 10\.0\.0\.12`, "works to and from 2 nodes", "3 managers and 0 workers")
 	r.run("skep context use prod; skep status --check")
-	const members = "docker node ls --format '{{.ID}} {{.Status}}'; cat unlock.key"
+	const members = "docker --context prod node ls --format '{{.ID}} {{.Status}}'; cat unlock.key"
 	before := r.run(members, `(Ready\n.*){3}SWMKEY-1-`)
 	r.run(add, "already a manager")
 	r.run("skep service ls -q; skep network ls -q -f name=skep-node-add", "^$")
@@ -58,7 +58,7 @@ func TestFlashed_ThreeManagersSurviveAPowerCutAndADeadDisk(t *testing.T) {
 	r.fails("skep volume promote none", "using the manager at")
 	r.fails("skep node add $m1", "old node entry .* manager m1", "local volume rows", "EMPTY", "--replace")
 	r.run("skep node add --replace $m1 $w1", "3 managers and 1 worker")
-	r.run("docker node inspect -f '{{.Spec.Labels}} {{.Spec.Role}}' m1", `^map\[disk:ssd\] manager`)
+	r.run("docker --context prod node inspect -f '{{.Spec.Labels}} {{.Spec.Role}}' m1", `^map\[disk:ssd\] manager`)
 	for range 3 { // the Raft log still has the old m1
 		r.cutPower(managers)
 		r.run("skep swarm unlock --all <unlock.key")

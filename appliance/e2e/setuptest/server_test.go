@@ -83,7 +83,7 @@ func TestServer_ASwarmGrowsBehindFirewallsAndAJumpHost(t *testing.T) {
 	r.ssh.Configure(t, "ProxyJump root@s2")
 	r.run("for s in s1 s2 s3; do ssh root@$s 'ufw allow ssh; ufw --force enable'; done")
 	r.run("skep node add --name prod --open-firewall --email ops@example.com ssh://root@s1")
-	r.run("docker node ls", "s1 +Ready")
+	r.run("docker --context prod node ls", "s1 +Ready")
 
 	// The printed rules are enough.
 	for _, step := range []string{"join the swarm", "test the firewall"} {
@@ -111,7 +111,7 @@ func TestServer_ASwarmGrowsBehindFirewallsAndAJumpHost(t *testing.T) {
 	r.run("skep node demote s1")
 	r.await("skep node ls", "no longer a manager")
 	r.run("ssh root@s1 systemctl stop skep; skep node add ssh://root@s1", "Skep is stopped", "now connects to ssh://")
-	r.run("docker node ls", "s1 +Ready")
+	r.run("docker --context prod node ls", "s1 +Ready")
 }
 
 func TestServer_ARunThatIsCutAfterAnyStepIsFinishedByTheNext(t *testing.T) {
@@ -209,7 +209,7 @@ func TestServer_OfThePreviousReleaseIsAddedByASudoUser(t *testing.T) {
 	r.run("ssh root@s1 rm /usr/bin/docker; skep node add ssh://root@s1")
 
 	// The server's own context now points to the server, as if the command had been run there.
-	r.run("tar -c .docker | ssh root@s1 tar -x; skep node ls; docker node ls")
+	r.run("tar -c .docker | ssh root@s1 tar -x; skep node ls; docker --context prod node ls")
 }
 
 func TestServer_TakesAFlashedWorkerAndIsRestoredAfterItsLoss(t *testing.T) {
@@ -218,7 +218,7 @@ func TestServer_TakesAFlashedWorkerAndIsRestoredAfterItsLoss(t *testing.T) {
 	n := r.server("s1")
 	r.run("skep node add --name prod --email ops@example.com ssh://ci@s1")
 	r.flashed("w1")
-	r.run("skep node add $w1; docker node ls", "1 manager and 1 worker")
+	r.run("skep node add $w1; docker --context prod node ls", "1 manager and 1 worker")
 	r.deploySite(n)
 	r.run("echo 'a long passphrase' >passphrase; skep backup --passphrase-file passphrase FILE")
 
@@ -240,7 +240,7 @@ func TestServer_WorkersBehindNATAndUfwAreAddedOneByOneAndPromoted(t *testing.T) 
 		r.run("ssh root@" + name + " 'ufw allow ssh; ufw --force enable'; skep node add --name prod --open-firewall ssh://root@" + name)
 	}
 	r.run("ssh root@s2 ufw status", `10\.0\.0\.14`)
-	r.run("skep credentials add bob; for s in s1 s3; do ssh root@$s ufw allow 2376/tcp; done")
+	r.run("skep credentials add bob --role admin; for s in s1 s3; do ssh root@$s ufw allow 2376/tcp; done")
 	out := r.run("skep node add --manager ssh://root@s2 ssh://root@s3", "3 managers", "the firewall of s2 blocks it")
 	if strings.Contains(out, "the firewall of s3") {
 		t.Error("a warning names a firewall that admits the users")

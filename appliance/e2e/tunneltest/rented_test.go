@@ -51,7 +51,7 @@ func TestHomeWorker_FindsManagersBehindNAT(t *testing.T) {
 	r.found("--wireguard")
 	m1, m2, m3 := r.manager, r.join("m2", nil), r.join("m3", nil)
 	m1.AwaitWell(t)
-	r.skep("credentials add ann -o " + m1.Path("ann") + " --host " + m1.Public().String())
+	r.skep("credentials add ann --role admin -o " + m1.Path("ann") + " --host " + m1.Public().String())
 	joinAt := func(name, host string, managers ...*nodetest.Node) *nodetest.Node {
 		n := r.AddBehind(t, name, "", r.AddRouter(t, name, false))
 		n.Shell(t, "touch hosts; mount --bind hosts /etc/hosts")

@@ -90,7 +90,7 @@ func newUpgrade(t *testing.T, release string) *upgrade {
 	u.deploy("second")
 	for _, user := range []string{"ann", "bob"} {
 		file := filepath.Join(u.dir, user+".dockercontext")
-		u.skep().Run("credentials", "add", user, "--output", file)
+		u.skep().Run("credentials", "add", user, "--role", "admin", "--output", file)
 		must(t, u.onLaptop("context", "import", user, file))
 	}
 	u.skep().Run("credentials", "revoke", "bob")

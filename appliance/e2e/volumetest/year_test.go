@@ -139,7 +139,7 @@ func (y *year) setUp() {
 	y.tb.Cleanup(func() { _ = inbox.Close() })
 	y.skep().Run("notify", "add", "http://"+l.Addr().String())
 	file := filepath.Join(y.contexts, "ann.dockercontext")
-	y.skep().Run("credentials", "add", "ann", "--output", file)
+	y.skep().Run("credentials", "add", "ann", "--role", "admin", "--output", file)
 	y.onLaptop("context", "import", "ann", file)
 }
 

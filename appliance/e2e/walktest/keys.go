@@ -135,7 +135,7 @@ func (w *walk) prepareLaptop() (unlock func(key string) error, err error) {
 	w.colleagues++
 	name := fmt.Sprint("colleague", w.colleagues)
 	file := w.path(name + ".dockercontext")
-	if err := w.mustRun("credentials", "add", name, "--output", file); err != nil {
+	if err := w.mustRun("credentials", "add", name, "--role", "admin", "--output", file); err != nil {
 		return nil, err
 	}
 	if out, err := w.outside(laptop, "context", "import", name, file); err != nil {

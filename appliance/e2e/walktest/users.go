@@ -73,7 +73,7 @@ func (w *walk) renewAsAdmin(laptop Laptop, name string) error {
 	err := w.await(patience, func() error {
 		w.colleagues++
 		file := filepath.Join(w.Dir, fmt.Sprint("admin", w.colleagues, ".dockercontext"))
-		if out, ok := w.run(w.desk, "credentials", "add", name, "--output", file); !ok {
+		if out, ok := w.run(w.desk, "credentials", "add", name, "--role", "admin", "--output", file); !ok {
 			return errors.New(out)
 		}
 		for _, args := range [][]string{{"context", "import", name, file}, {"credentials", "renew", "--expiry", "400d"}, {"node", "ls"}} {
