@@ -40,7 +40,9 @@ type sighting struct {
 // lasted reports whether the problem is worth a message.
 func (s sighting) lasted() bool {
 	keepsComing := s.visits >= manyVisits && s.last.Sub(s.first) >= lasting
-	return s.present >= lasting || keepsComing
+	// The next deploy clears these at once, and its author may not know that the last one was undone.
+	isEvent := s.problem.Kind == problems.RolledBack || s.problem.Kind == problems.UpdateRolledBack
+	return s.present >= lasting || keepsComing || isEvent
 }
 
 // rest is how long the problem must be absent to be over: well beyond the gaps that it has had.

@@ -134,3 +134,11 @@ func TestPlan_AStormIsOneMessage(t *testing.T) {
 		t.Errorf("%d end, and %d are left", len(c.ended), len(n.Told))
 	}
 }
+
+func TestPlan_PostsARollbackBeforeTheNextDeployClearsIt(t *testing.T) {
+	h := &history{}
+	h.observe([]problems.Problem{problems.New(problems.RolledBack, "shop", 2), diskFull(1)}, nil, h.now.Add(lookInterval))
+	if begun := plan(h, &object.Notifier{}).begun; len(begun) != 1 || begun[0].Kind != problems.RolledBack {
+		t.Errorf("got %v", begun)
+	}
+}
