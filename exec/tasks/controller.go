@@ -349,6 +349,9 @@ func (c *Controller) Shutdown(ctx context.Context) error {
 	if in.State == nil || !in.State.Running {
 		return c.release(ctx, in)
 	}
+	if err = awaitRequests(ctx, in.State.Pid, c.a.Revision.Routed, min(cmp.Or(c.grace(), requestGrace), requestGrace)); err != nil {
+		return err
+	}
 	err = c.stop(ctx, c.name)
 	if errdefs.IsNotFound(err) || errdefs.IsNotModified(err) {
 		return nil

@@ -24,6 +24,7 @@ import (
 	"skep/exec/images/transfer"
 	registries "skep/exec/registry"
 	"skep/exec/taskerr"
+	"skep/store/httpspec"
 	"skep/store/labelspec"
 	"skep/store/needs"
 	"skep/store/object"
@@ -454,5 +455,39 @@ func TestLacksAccept_UntilTheProgramTakesAConnection(t *testing.T) {
 	defer visitor.Close()
 	if lacks := heard.lacksAccept(t.Context(), here, &d, open); lacks != "" {
 		t.Errorf("after it has accepted: %s", lacks)
+	}
+}
+
+func TestAccepting_LeavesOutAServerThatHasOnlyOpenedItsPort(t *testing.T) {
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer listener.Close()
+	open := Sockets{{Number: uint16(listener.Addr().(*net.TCPAddr).Port)}}
+	check, err := net.Dial("tcp", listener.Addr().String())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer check.Close()
+	if got := open.accepting(os.Getpid()); len(got) != 0 {
+		t.Errorf("before it has accepted: %v", got)
+	}
+	conn, err := listener.Accept()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	if got := open.accepting(os.Getpid()); len(got) != 1 {
+		t.Errorf("after it has accepted: %v", got)
+	}
+}
+
+func TestProbes_CoverEachRoute(t *testing.T) {
+	d := demands{routed: []ServedPort{{Number: 80}}}
+	shop := httpspec.Route{Hosts: []string{"shop.test"}, Path: "/", Port: 80}
+	admin := httpspec.Route{Hosts: []string{"shop.test"}, Path: "/admin", Port: 80}
+	if got := d.probesOf([]httpspec.Route{shop, admin, shop}); len(got) != 2 || got[1].Path != "/admin" {
+		t.Errorf("got %v", got)
 	}
 }

@@ -37,6 +37,8 @@ type demands struct {
 	checks []object.Check
 	// probes are requests for the routes that have no check. Any response will do.
 	probes []object.Check
+	// laterProbes take their place if it has a health check. They are sent only once it runs.
+	laterProbes []object.Check
 	// address is the task's address in the routing mesh, if it has one.
 	address netip.Addr
 	// healthy is set if the task has a health check.
@@ -84,7 +86,9 @@ func demandsOf(a *object.Assignment, healthy bool, inImage network.PortSet) (d d
 		d.ports = d.routed
 	}
 	candidates := d.routed
-	if !healthy {
+	if healthy {
+		d.laterProbes = d.probesOf(routes)
+	} else {
 		candidates = d.ports
 		// One is enough, so that a route with a wrong port does not keep the others down.
 		d.need(d.routed)
@@ -131,21 +135,22 @@ func exposedOf(a *object.Assignment, inImage network.PortSet, published []Served
 	return exposed
 }
 
-// probesOf returns one request for each routed port that has no check, as a visitor of its first route would send it.
+// probesOf returns one request for each route whose port has no check, as a visitor would send it.
 func (d *demands) probesOf(routes []httpspec.Route) (probes []object.Check) {
-	for _, p := range d.routed {
-		isChecked := slices.ContainsFunc(d.checks, func(c object.Check) bool { return c.Port == p.Number })
-		i := slices.IndexFunc(routes, func(r httpspec.Route) bool { return r.Port == p.Number && !r.Unjudged })
-		if isChecked || i < 0 {
+	for _, r := range routes {
+		isRouted := slices.ContainsFunc(d.routed, func(p ServedPort) bool { return p.Number == r.Port })
+		isChecked := slices.ContainsFunc(d.checks, func(c object.Check) bool { return c.Port == r.Port })
+		if !isRouted || isChecked || r.Unjudged {
 			continue
 		}
-		r := &routes[i]
 		probe := object.Check{Port: r.Port, Host: strings.Replace(r.Hosts[0], "*", "check", 1), Path: r.Path, Protocol: r.Protocol()}
 		if r.Strip {
 			probe.Path = "/"
 		}
 		probe.Path = cmp.Or(r.Check, probe.Path) // only a trial gets here with a check
-		probes = append(probes, probe)
+		if !slices.Contains(probes, probe) {
+			probes = append(probes, probe)
+		}
 	}
 	return probes
 }

@@ -66,7 +66,7 @@ func (c *Controller) isExcused(ctx context.Context, config *container.Config) bo
 	}
 	if pid, open, err := c.sockets(ctx); err == nil && time.Since(c.heard.healthSince) < ready.DefaultLimit {
 		c.heard.hasConnected = c.heard.hasConnected || hasConnection(pid)
-		if d.mayMigrate(open, c.heard.hasConnected) {
+		if d.mayMigrate(open.accepting(pid), c.heard.hasConnected) {
 			c.heard.migratedAt = time.Now()
 		}
 	}

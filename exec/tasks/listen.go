@@ -98,6 +98,7 @@ func (h *hearing) reported() object.Served {
 func (c *Controller) awaitServing(ctx context.Context, config *container.Config) error {
 	d := c.demands(config)
 	if len(d.ports)+len(d.before) == 0 || d.healthy && len(d.needs)+len(d.checks) == 0 {
+		c.heard.probe.runsSince = time.Now()
 		return nil
 	}
 	if c.heard.began.IsZero() {
@@ -120,7 +121,7 @@ func (c *Controller) awaitServing(ctx context.Context, config *container.Config)
 			if lacks != "" && isLate {
 				// A migration may connect once for each of its steps, so one connection counts from then on.
 				c.heard.hasConnected = c.heard.hasConnected || hasConnection(pid)
-				if d.mayMigrate(open, c.heard.hasConnected) {
+				if d.mayMigrate(open.accepting(pid), c.heard.hasConnected) {
 					lacks += object.MayMigrate
 				}
 			}
@@ -252,14 +253,18 @@ func (c *Controller) watchPorts(ctx context.Context, config *container.Config) (
 	isYoung := age < ready.DefaultLimit
 	d := c.demands(config)
 	response := c.heard.served.Response
-	if len(d.checks) > 0 && !d.healthy { // it has passed them, and they now show whether it keeps working
-		d.probes = append(d.probes, d.checks...)
+	if len(d.checks)+len(d.laterProbes) > 0 { // it has passed its checks, and these now show whether it keeps working
+		d.probes = slices.Concat(d.probes, d.checks, d.laterProbes)
 		c.heard.probe.response = cmp.Or(c.heard.probe.response, object.RespondsWell)
 	}
 	// An error must not stay in the status after its cause, such as a missing migration, is gone.
 	mayRecover := response.IsError() || c.heard.probe.hasServed && response == object.RespondsNot
 	if isYoung || mayRecover {
 		response = c.heard.probe.next(ctx, ServingContainer{PID: pid, Within: c.x.Within}, &d, open)
+	}
+	// A health check decides whether a slow response or a maintenance page is a fault. But many pass while every page fails.
+	if d.healthy && (response == object.RespondsNot || response == object.RespondsUnavailable) {
+		response = object.RespondsWell
 	}
 	if news = c.announce(&d, open, response); news != nil {
 		return nil, news

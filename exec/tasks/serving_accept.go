@@ -47,3 +47,16 @@ func (box ServingContainer) connectAndClose(ctx context.Context, p ServedPort) u
 	client, _ := netip.ParseAddrPort(conn.LocalAddr().String())
 	return client.Port()
 }
+
+// accepting returns the sockets without the TCP ports on which connections wait for the program. A server that migrates
+// its database while it loads has only such ports.
+func (all Sockets) accepting(pid int) Sockets {
+	tcp, _, _ := socketTables(pid)
+	all = slices.Clone(all)
+	for _, s := range tcp {
+		if s.St == tcpListen && s.RxQueue > 0 { // for a listener, that is the number of waiting connections
+			all = slices.DeleteFunc(all, func(p ServedPort) bool { return !p.UDP && uint64(p.Number) == s.LocalPort })
+		}
+	}
+	return all
+}
