@@ -385,10 +385,50 @@ func TestRule11_ARepeatedDeployUndoesNothingThatItHasNotChanged(t *testing.T) {
 		retry.Retry, retry.Atomic, retry.Steps[0].Action = true, true, object.StepKeep
 		tx.Create(retry)
 	})
+	w.expectStays("has changed nothing")
+}
+
+func TestRule11_ALaterFailureUndoesNoReleaseThatHadToStay(t *testing.T) {
+	w := newReleaseSwarm(t)
+	for _, version := range []string{"1", "2", "3"} {
+		w.release(idle("web", version))
+		w.end(object.Succeeded)
+	}
+	w.m.store.Write(t, func(tx *store.Tx) {
+		// As the watch leaves a release that has run a migration.
+		stayed, hotfix := object.Copy(tx.Base().History("s")[1]), object.Copy(tx.Base().LastRelease("s"))
+		stayed.Outcome, stayed.Steps[0].Fails, stayed.Steps[0].Routine = object.Failed, true, true
+		hotfix.Outcome, hotfix.Atomic = object.Failed, true
+		tx.Update(stayed)
+		tx.Update(hotfix)
+	})
+	w.expectStays("would also undo release 2")
+}
+
+func TestRule7_ASiteMayDeclineTheRollback(t *testing.T) {
+	w := newReleaseSwarm(t)
+	for _, version := range []string{"1", "2"} {
+		w.release(idle("web", version))
+		w.end(object.Succeeded)
+	}
+	w.m.store.Write(t, func(tx *store.Tx) {
+		failed := object.Copy(tx.Base().LastRelease("s"))
+		step := &failed.Steps[0]
+		failed.Outcome, failed.Atomic, step.Fails, step.Routine = object.Failed, true, true, false
+		step.Spec.Labels["skep.http.host"] = "shop.test"
+		step.Spec.UpdateConfig = &swarm.UpdateConfig{FailureAction: swarm.UpdateFailureActionPause}
+		tx.Update(failed)
+	})
+	w.expectStays("the failure_action of s_web is not rollback")
+}
+
+// expectStays waits until the leader has decided about the last release, which has failed, and must not be rolled back.
+func (w releaseSwarm) expectStays(why string) {
+	w.t.Helper()
 	for ch := w.m.store.Since(0); ch.Snapshot.LastRelease("s").Atomic; ch = w.m.store.Since(0) {
 		<-ch.Changed
 	}
-	if last := w.m.store.Snapshot().LastRelease("s"); last.IsRollback() || !strings.Contains(last.Error, "has changed nothing") {
-		t.Errorf("the last release is %d, from %d: %s", last.Number, last.Origin, last.Error)
+	if last := w.m.store.Snapshot().LastRelease("s"); last.IsRollback() || !strings.Contains(last.Error, why) {
+		w.t.Errorf("the last release is %d, from %d: %s", last.Number, last.Origin, last.Error)
 	}
 }

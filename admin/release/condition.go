@@ -68,6 +68,10 @@ type serviceStatus struct {
 	isDelayed bool
 	// completed is set if the service's tasks have done their work and ended.
 	completed bool
+	// isShaky is set if a task runs, but has only just replaced one that crashed.
+	isShaky bool
+	// hasBackend is set for an unchanged service whose updated dependencies all listen, so that no start explains its errors.
+	hasBackend bool
 	// mustResume is set if its update is paused although its tasks run by now.
 	mustResume bool
 }
@@ -78,11 +82,14 @@ const errorLimit = time.Minute
 // limit returns how long the service may be in the condition notServing.
 func (s serviceStatus) limit(step *object.ReleaseStep) time.Duration {
 	limit := ready.Limit(step.Spec)
-	if s.response == object.RespondsWithError && limit == ready.DefaultLimit {
+	if (s.response == object.RespondsWithError || s.hasBackend) && limit == ready.DefaultLimit {
 		return errorLimit
 	}
 	return limit
 }
+
+// isDependable reports whether the services that need this one can be updated.
+func (s serviceStatus) isDependable() bool { return s.condition == settled && !s.isShaky }
 
 // failureStatus returns a status whose text is state, followed by the error of the first failed task if there is one.
 func failureStatus(c condition, state string, failedTasks []Task) serviceStatus {
@@ -128,7 +135,8 @@ func (s State) statusOf(r *object.Release, step *object.ReleaseStep) serviceStat
 	if rollout.Paused(live.UpdateStatus) && !pauseIsObsolete {
 		// A data store may exit once while it upgrades its files. It cannot go back anyway, so its restarts decide.
 		hasOldTask := slices.ContainsFunc(t.running, func(t Task) bool { return !t.UpToDate })
-		isUpgrade := slices.Contains(s.DataStores, step.Name) && !r.IsRollback()
+		keepsImage := live.PreviousSpec != nil && imageOf(live.PreviousSpec) == imageOf(&live.Spec)
+		isUpgrade := slices.Contains(s.DataStores, step.Name) && !keepsImage && !r.IsRollback()
 		if mayRecover := isUpgrade && len(t.crashed) > 0 && !hasOldTask; !mayRecover {
 			return pausedStatus(live, t)
 		}
@@ -139,6 +147,9 @@ func (s State) statusOf(r *object.Release, step *object.ReleaseStep) serviceStat
 	hasStartedProcess := slices.ContainsFunc(t.pending, func(t Task) bool { return t.UpToDate && t.Status.State == swarm.TaskStateStarting })
 	isStartingUp := status.condition == starting && hasStartedProcess
 	status.mayMigrate = status.condition == notServing || isStartingUp
+	status.hasBackend = step.Action == object.StepKeep && s.backendsListen(r, step)
+	status.isShaky = slices.ContainsFunc(t.crashed, func(t Task) bool { return t.UpToDate }) &&
+		slices.ContainsFunc(t.running, func(t Task) bool { return time.Since(t.RunningSince) < stableTime })
 	for _, task := range t.running {
 		if task.Version.Index <= r.Since { // it was already running before the release
 			continue
@@ -150,6 +161,22 @@ func (s State) statusOf(r *object.Release, step *object.ReleaseStep) serviceStat
 		}
 	}
 	return status
+}
+
+// backendsListen reports whether a release updates services that a step depends on, and a new task of each listens.
+func (s State) backendsListen(r *object.Release, step *object.ReleaseStep) (hasAny bool) {
+	listens := func(t Task) bool { return t.runs() && t.UpToDate && len(t.Served.Ports) > 0 }
+	for _, name := range waitsFor(r.Stack, step.Spec) {
+		backend, live := r.Step(name), s.Service(name)
+		if backend == nil || live == nil || !backend.Changes() || live.JobStatus != nil {
+			continue
+		}
+		if backend.Unsent() || !slices.ContainsFunc(s.tasksOf(live), listens) {
+			return false
+		}
+		hasAny = true
+	}
+	return hasAny
 }
 
 // hasSpecOf reports whether a service has the spec of its step. Later changes to its [operations], such as scaling, are

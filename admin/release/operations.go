@@ -168,7 +168,29 @@ func (s State) withUserChanges(last *object.Release, spec swarm.ServiceSpec) swa
 	}
 	deployed, _ := s.deployed(last, live)
 	operated := operationsOf(&spec).merge(deployed, operationsOf(&live.Spec))
-	return withoutOldPages(operated.appliedTo(spec), live.Spec.Labels)
+	return s.withPresentNode(withoutOldPages(operated.appliedTo(spec), live.Spec.Labels), &live.Spec)
+}
+
+// withPresentNode moves a spec from a node that has been drained or removed to the one that its service is pinned to
+// now. A deploy pins a project that reads Docker's socket in that way. It changes spec's constraints in place.
+func (s State) withPresentNode(spec swarm.ServiceSpec, present *swarm.ServiceSpec) swarm.ServiceSpec {
+	const onNode = "node.id=="
+	isPin := func(constraint string) bool { return strings.HasPrefix(constraint, onNode) }
+	if spec.TaskTemplate.Placement == nil || present.TaskTemplate.Placement == nil {
+		return spec
+	}
+	was, is := spec.TaskTemplate.Placement.Constraints, present.TaskTemplate.Placement.Constraints
+	from, to := slices.IndexFunc(was, isPin), slices.IndexFunc(is, isPin)
+	if from < 0 || to < 0 {
+		return spec
+	}
+	isInUse := func(n swarm.Node) bool {
+		return onNode+n.ID == was[from] && n.Spec.Availability != swarm.NodeAvailabilityDrain
+	}
+	if !slices.ContainsFunc(s.Nodes, isInUse) {
+		was[from] = is[to]
+	}
+	return spec
 }
 
 // withoutOldPages returns a copy of spec that turns on no maintenance page unless the present labels do. A rollback

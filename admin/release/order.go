@@ -98,7 +98,7 @@ func (s State) unreadyDataStore(r *object.Release) string {
 		step := r.Step(name)
 		// One with dependencies of its own may be waiting for the caller's step.
 		isFirst := step != nil && step.Action == object.StepUpdate && len(waitsFor(r.Stack, step.Spec)) == 0
-		if isFirst && (step.Unsent() || s.statusOf(r, step).condition != settled) {
+		if isFirst && (step.Unsent() || !s.statusOf(r, step).isDependable()) {
 			return name
 		}
 	}
@@ -120,7 +120,7 @@ func unreadyDependency(r *object.Release, spec *swarm.ServiceSpec, mustRun bool,
 			continue
 		}
 		sentOrDue := !dependency.Unsent() || slices.Contains(due, dependency)
-		isAwaited := mustRun && status.condition != settled
+		isAwaited := mustRun && !status.isDependable()
 		if !sentOrDue || isAwaited {
 			return name
 		}

@@ -242,8 +242,8 @@ func (p *planner) mustListen(spec *swarm.ServiceSpec) bool {
 		return p.want.BackTo.Step(spec.Name).MustAnswer
 	case live == nil:
 		return true
-	case isUnproven(p.last, spec.Name):
-		return p.last.Step(spec.Name).MustAnswer
+	case isUnproven(p.last, spec.Name) && p.last.Step(spec.Name).MustAnswer:
+		return true // what runs now is no standard
 	}
 	return !slices.ContainsFunc(p.now.tasksOf(live), Task.servesNothing)
 }

@@ -148,3 +148,30 @@ func RolledBack(history []*object.Release) *object.Release {
 	}
 	return nil
 }
+
+// StayedSince returns a release after target that failed after its deploy and was not rolled back, or nil. Its visitors
+// may have changed the data since, so no later release is rolled back past it automatically.
+func StayedSince(target *object.Release, history []*object.Release) *object.Release {
+	failedLate := func(step object.ReleaseStep) bool { return step.Fails && hasWorked(&step) }
+	for _, r := range history {
+		hasStayed := r.Outcome == object.Failed && !r.Atomic && !r.IsRollback()
+		if r.Number > target.Number && hasStayed && slices.ContainsFunc(r.Steps, failedLate) {
+			return r
+		}
+	}
+	return nil
+}
+
+// HasNeverWorked reports whether a service has failed in every release before the last, and there is such a release.
+func HasNeverWorked(service string, history []*object.Release) bool {
+	hasFailed := false
+	for _, r := range history[:max(0, len(history)-1)] {
+		if step := r.Step(service); specIn(r, service) != nil && !step.Unsent() {
+			if hasWorked(step) || r.Outcome == object.Succeeded {
+				return false
+			}
+			hasFailed = true
+		}
+	}
+	return hasFailed
+}

@@ -28,6 +28,11 @@ type relapse struct {
 	proof time.Duration
 	// seen is when the service last showed the fault.
 	seen time.Time
+	// mayBeLoad is set if too many visitors would have the same effect on any version, and mayBeStale if a lost
+	// connection to an outside service would.
+	mayBeLoad, mayBeStale bool
+	// began is when the failing task began to run, if it still does.
+	began time.Time
 }
 
 func (r relapse) exists() bool { return r.proof > 0 }
@@ -63,7 +68,8 @@ func errorsOf(t Task, now time.Time) relapse {
 	case t.Served.Response.IsError():
 		state, proof = "responds on its route only with server errors", errorProof
 	}
-	return relapse{serviceStatus: serviceStatus{condition: failing, state: state, failedTask: t.ID}, proof: proof, seen: now}
+	status := serviceStatus{condition: failing, state: state, failedTask: t.ID}
+	return relapse{serviceStatus: status, proof: proof, seen: now, mayBeLoad: proof == silenceProof, mayBeStale: proof == errorProof, began: t.began()}
 }
 
 // crashLoop returns the relapse of a service whose tasks since calm have crashed, and of which none stays up.

@@ -99,9 +99,13 @@ func (s State) ranBefore(r *object.Release, service string) *object.ReleaseStep 
 		if earlier.Number >= r.Number || specIn(earlier, service) == nil {
 			continue
 		}
-		if step := earlier.Step(service); !step.Unsent() && !step.Fails {
+		if step := earlier.Step(service); !step.Unsent() && hasWorked(step) {
 			return step
 		}
 	}
 	return nil
 }
+
+// hasWorked reports whether the service of a sent step has run well, at least until its release ended. A service that
+// fails only after that keeps the Routine of its last status.
+func hasWorked(step *object.ReleaseStep) bool { return !step.Fails || step.Routine }

@@ -191,7 +191,7 @@ func recordStatuses(r *object.Release, statuses map[string]serviceStatus) {
 		if status.condition == notServing {
 			// Many healthy applications take a while to respond, so this is not worded as an error. If the service
 			// never responds, [finish] reports that.
-			step.State = fmt.Sprintf("is starting, and does not respond yet: %s. It has up to %s (deploy.update_config.monitor changes that)",
+			step.State = fmt.Sprintf("is starting, and is not ready yet: %s. It has up to %s (deploy.update_config.monitor changes that)",
 				status.notServingReason, minutesOrSeconds(status.limit(step)))
 		}
 	}

@@ -457,3 +457,79 @@ func TestRule11_AWorkerMayExitByDesign(t *testing.T) {
 		})
 	}
 }
+
+func TestRule10_NothingIsUpdatedWhileItsDatabaseKeepsCrashing(t *testing.T) {
+	for name, app := range map[string][]option{"with depends_on": {after("db")}, "without": nil} {
+		synctest.Test(t, func(t *testing.T) {
+			specs := func(version string) []swarm.ServiceSpec {
+				return []swarm.ServiceSpec{specOf("db", "db:"+version), specOf("app", version, app...)}
+			}
+			f := &fakeSwarm{State: stateOf(specs("1")...)}
+			f.DataStores = []string{"s_db"}
+			f.after = func(_ string, since time.Duration) []string {
+				crashes := slices.Repeat([]string{"failed"}, 1+int(since/(5*time.Second)))
+				if since%(5*time.Second) > 4*time.Second {
+					return append(crashes, "running") // for a moment after each restart
+				}
+				return append(crashes, "ready")
+			}
+			runner := f.lookWith("s_db", func(db *Task) { db.RunningSince = time.Now() })
+			err := runner.Run(t.Context(), plan(nil, f.State, specs("2")...).Release)
+			if err != nil || f.saved.Outcome != object.Failed || slices.Contains(f.sent, "app") {
+				t.Errorf("%s: sent %q, and ended as %s, %v", name, f.sent, f.saved.Outcome, err)
+			}
+		})
+	}
+}
+
+func TestRule11_AFrontWaitsLongOnlyForAnApplicationThatDoesNotListenYet(t *testing.T) {
+	r := succeeded(2, specOf("app", "2"), specOf("front", "1", withRoute, after("app")))
+	step := r.Step("s_front")
+	state := stateOf(*step.Spec, specOf("app", "2"))
+	step.Action, r.Step("s_app").Action = object.StepKeep, object.StepUpdate
+	state.Tasks[0].Served.Response = object.RespondsBadGateway
+	if got := state.statusOf(r, step).limit(step); got != ready.DefaultLimit {
+		t.Errorf("while the application may be migrating, it has %v", got)
+	}
+	state.Tasks[1].Served.Ports = []uint16{8000}
+	if got := state.statusOf(r, step).limit(step); got != errorLimit {
+		t.Errorf("once the application listens, it has %v", got)
+	}
+}
+
+func TestRule15_AFailedRollbackReturnsOnlyToAReleaseThatHasWorked(t *testing.T) {
+	for hasWorked, want := range map[bool]string{true: "2", false: "1"} {
+		state := State{History: []*object.Release{succeeded(1, specOf("web", "1")), succeeded(2, specOf("web", "2"))}}
+		failed := state.History[1]
+		failed.Outcome, failed.Steps[0].Fails, failed.Steps[0].Routine = object.Failed, true, hasWorked
+		if got := imageOf(state.ranBefore(&object.Release{Number: 3}, "s_web").Spec); got != want {
+			t.Errorf("it returns to version %s, not %s", got, want)
+		}
+	}
+}
+
+func TestRule15_ADataStoreWithItsOldImageFailsAtItsFirstCrash(t *testing.T) {
+	r := succeeded(2, specOf("db", "db:1", constraint("node.hostname==n1")))
+	state := stateOf(*r.Steps[0].Spec)
+	state.DataStores = []string{"s_db"}
+	state.setTasks("s_db", "failed", "starting")
+	state.Services[0].UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStatePaused}
+	for before, want := range map[string]condition{"db:1": failed, "db:0": starting} {
+		state.Services[0].PreviousSpec = new(specOf("db", before))
+		if got := state.statusOf(r, &r.Steps[0]); got.condition != want {
+			t.Errorf("after %s it %s", before, got.state)
+		}
+	}
+}
+
+func TestRule13_ARollbackDoesNotReturnToANodeThatWasGivenUp(t *testing.T) {
+	state := stateOf(specOf("web", "2", constraint("node.id==new")))
+	state.Nodes[0].ID = "old"
+	for availability, want := range map[swarm.NodeAvailability]string{swarm.NodeAvailabilityActive: "node.id==old", swarm.NodeAvailabilityDrain: "node.id==new"} {
+		state.Nodes[0].Spec.Availability = availability
+		got := state.withUserChanges(nil, specOf("web", "1", constraint("node.id==old"))).TaskTemplate.Placement.Constraints
+		if !slices.Equal(got, []string{want}) {
+			t.Errorf("%s: got %q", availability, got)
+		}
+	}
+}

@@ -3,6 +3,7 @@ package release
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -20,6 +21,9 @@ import (
 // release for nothing. So one task of the old version is started first, as a trial. The release is to blame only if that
 // task works while the new ones continue to fail.
 //
+// The trial is fresh and has no visitors, which may be all that makes it better. If the failing tasks keep running, a
+// task of the new version is therefore started under the same conditions, as a control.
+//
 // A watch stores nothing. A new leader begins its trials again.
 
 const (
@@ -31,9 +35,11 @@ const (
 	retrialPause = 30 * time.Second
 	// overlap is how long after a trial began to work a crash may still have an earlier cause.
 	overlap = 5 * time.Second
+	// longestControl limits how long a site stays down while a task of its new version works.
+	longestControl = 2 * time.Minute
 )
 
-// Trial is one task of a service's old version. It gets no traffic.
+// Trial is one task of a version of a service. It gets no traffic.
 type Trial struct {
 	// Task returns its task, which is zero until there is one.
 	Task func() Task
@@ -44,8 +50,13 @@ type Trial struct {
 // Watcher watches a release that has succeeded.
 type Watcher struct {
 	Look Look
-	// Try starts a trial of an earlier step.
+	// Try starts a trial of a step.
 	Try func(ctx context.Context, old *object.ReleaseStep) (*Trial, error)
+	// Restart replaces the tasks of a step's service.
+	Restart func(ctx context.Context, step *object.ReleaseStep, now State) error
+
+	// restarted has the time of each service's restart, by name.
+	restarted map[string]time.Time
 }
 
 // suspect is a service with a relapse.
@@ -55,12 +66,15 @@ type suspect struct {
 	// trial is nil between trials. worksSince is zero while its task does not work, and nextTrial is when another may begin.
 	trial                 *Trial
 	worksSince, nextTrial time.Time
+	// control is a trial of the new version, or nil. It shows whether that also fails without visitors.
+	control *Trial
 }
 
 // Watch returns when the time is up, or r has turned out to be bad. In the second case r has failed, and keeps Atomic
 // only if it is to be rolled back. alsoBad has the earlier releases that had the same fault.
 func (w *Watcher) Watch(ctx context.Context, r *object.Release) (alsoBad []*object.Release, _ error) {
 	suspects := map[string]*suspect{}
+	w.restarted = map[string]time.Time{}
 	defer func() {
 		for _, s := range suspects {
 			s.endTrial()
@@ -68,7 +82,8 @@ func (w *Watcher) Watch(ctx context.Context, r *object.Release) (alsoBad []*obje
 	}()
 	// The clock of the leader that has ended the release may have been ahead.
 	end := time.Now().Add(min(WatchTime, time.Until(r.Ended.Add(WatchTime))))
-	for now := time.Now(); now.Before(end) || hasOpenTrial(suspects) && now.Before(end.Add(ready.DefaultLimit)); now = time.Now() {
+	hasOpenQuestion := func() bool { return hasOpenTrial(suspects) || w.awaitsRecurrence() }
+	for now := time.Now(); now.Before(end) || hasOpenQuestion() && now.Before(end.Add(ready.DefaultLimit)); now = time.Now() {
 		state, err := w.Look(ctx)
 		if err != nil {
 			return nil, err
@@ -134,6 +149,11 @@ func hasOpenTrial(suspects map[string]*suspect) bool {
 	return false
 }
 
+// awaitsRecurrence reports whether a service was restarted too recently to know that this has cured it.
+func (w *Watcher) awaitsRecurrence() bool {
+	return slices.ContainsFunc(slices.Collect(maps.Values(w.restarted)), func(at time.Time) bool { return time.Since(at) < WatchTime })
+}
+
 // convicts continues the trial for a service with a relapse. If the releases are to blame, it records that in the last one.
 func (w *Watcher) convicts(ctx context.Context, releases []*object.Release, step *object.ReleaseStep, state State, s *suspect, found relapse) bool {
 	r := releases[len(releases)-1]
@@ -142,6 +162,13 @@ func (w *Watcher) convicts(ctx context.Context, releases []*object.Release, step
 	if obstacle == "" {
 		w.continueTrial(ctx, s, old)
 		since = s.worksSince
+		// A restart cures a lost connection for good, so errors that return after it need no control.
+		_, isRecurrence := w.restarted[step.Name]
+		needsControl := found.mayBeLoad || found.mayBeStale && !isRecurrence
+		if needsControl && !w.failsWhenIdle(ctx, s, step) {
+			w.restartIfStale(ctx, s, step, state, found)
+			return false
+		}
 	}
 	if since.IsZero() || time.Since(since) < found.proof || found.seen.Sub(since) < overlap {
 		return false
@@ -177,16 +204,53 @@ func (w *Watcher) continueTrial(ctx context.Context, s *suspect, old *object.Rel
 	}
 }
 
-func (s *suspect) endTrial() {
-	if s.trial != nil {
-		s.trial.Stop()
+// restartIfStale restarts a service whose trial and control both work.
+func (w *Watcher) restartIfStale(ctx context.Context, s *suspect, step *object.ReleaseStep, state State, found relapse) {
+	if !found.mayBeStale || s.worksSince.IsZero() || s.control == nil {
+		return
 	}
-	s.trial, s.worksSince = nil, time.Time{}
+	// The fault may come with age, so the control first gets as old as the failing task was.
+	age := min(max(s.since.Sub(found.began)+2*overlap, found.proof), longestControl)
+	control := s.control.Task()
+	if control.works() && time.Since(control.began()) >= age && w.Restart(ctx, step, state) == nil { // else the next look tries again
+		w.restarted[step.Name] = time.Now()
+		s.endTrial()
+		s.nextTrial = time.Now().Add(retrialPause) // the failing tasks are replaced meanwhile
+	}
+}
+
+// failsWhenIdle reports whether a task of the new version fails under the same conditions as the trial of the old one.
+func (w *Watcher) failsWhenIdle(ctx context.Context, s *suspect, step *object.ReleaseStep) bool {
+	if s.control == nil && s.trial != nil {
+		s.control, _ = w.Try(ctx, step) // without it there is no evidence
+	}
+	if s.control == nil {
+		return false
+	}
+	t := s.control.Task()
+	return t.runs() && !t.works() || t.died() && t.hasExited()
+}
+
+func (s *suspect) endTrial() {
+	for _, trial := range []*Trial{s.trial, s.control} {
+		if trial != nil {
+			trial.Stop()
+		}
+	}
+	s.trial, s.control, s.worksSince = nil, nil, time.Time{}
+}
+
+// DeclinesRollback reports whether a step's service has a route, and asks for another failure action than a rollback.
+func DeclinesRollback(step *object.ReleaseStep) bool {
+	return step.Spec != nil && object.HasRoute(step.Spec) && object.FailureAction(step.Spec) != swarm.UpdateFailureActionRollback
 }
 
 // wayBack returns the step to which a rollback would return a service, or why the leader must leave that to a user.
 // Visitors have used the release for a while, so the data may no longer suit the old code.
 func (s State) wayBack(releases []*object.Release, step *object.ReleaseStep) (old *object.ReleaseStep, obstacle string) {
+	if DeclinesRollback(step) {
+		return nil, "the failure_action of " + step.Name + " is not rollback"
+	}
 	if releases[0].IsRecorded() && object.FailureAction(step.Spec) != swarm.UpdateFailureActionRollback {
 		return nil, "it came through Docker's API, and the failure_action of " + step.Name + " is not rollback"
 	}

@@ -14,7 +14,7 @@ import (
 	"skep/store/object"
 )
 
-// behaviour says what a task of some age does at some time after the release: "ok", "500", "crash" or "exit".
+// behaviour says what a task of some age does at some time after the release: "ok", "500", "hang", "crash" or "exit".
 type behaviour func(age, at time.Duration) string
 
 func always(what string) behaviour { return func(_, _ time.Duration) string { return what } }
@@ -67,6 +67,8 @@ func (s *slot) advance(released time.Time) {
 		t.Served.Response = object.RespondsWell
 	case "500":
 		t.Served.Response = object.RespondsWithError
+	case "hang":
+		t.Served.Response = object.RespondsNot
 	case "exit":
 		t.Status = swarm.TaskStatus{State: swarm.TaskStateComplete, Timestamp: now}
 	case "lost":
@@ -94,7 +96,8 @@ func TestRule11_TheWatchUndoesOnlyABadRelease(t *testing.T) {
 		return "ok"
 	}
 	for name, tt := range map[string]struct {
-		now, old, db                         behaviour
+		// idle is what the new version does without visitors.
+		now, old, idle, db                   behaviour
 		isWorker, writes, migrates, isSingle bool
 		// isFollowed adds a release that changes nothing of the application.
 		isFollowed bool
@@ -102,29 +105,33 @@ func TestRule11_TheWatchUndoesOnlyABadRelease(t *testing.T) {
 		// within is the latest time of a failure.
 		within time.Duration
 	}{
-		"a good release":                       {now: ok, old: ok, want: stays},
-		"a crash after 30 s":                   {now: fromAge(30*s, "crash"), old: ok, want: back, within: 2 * time.Minute},
-		"crashes from the fourth minute":       {now: during(240*s, time.Hour, "crash"), old: ok, want: back, within: 280 * s},
-		"a trial that outlasts the watch":      {now: fromAge(130*s, "crash"), old: ok, want: back, within: 8 * time.Minute},
-		"a crash without a restart":            {now: fromAge(30*s, "crash"), old: ok, isSingle: true, want: back, within: 90 * s},
-		"errors after a minute":                {now: fromAge(60*s, "500"), old: ok, want: back, within: 110 * s},
-		"a server that exits with 0":           {now: fromAge(20*s, "exit"), old: ok, want: back, within: 90 * s},
-		"errors after the watch":               {now: fromAge(301*s, "500"), old: ok, want: stays},
-		"one crash":                            {now: during(60*s, 61*s, "crash"), old: ok, want: stays},
-		"a short outage of an outside service": {now: during(60*s, 75*s, "crash"), old: during(60*s, 75*s, "crash"), want: stays},
-		"a long one":                           {now: during(60*s, 200*s, "crash"), old: during(60*s, 200*s, "crash"), want: stays},
-		"one that causes errors":               {now: during(60*s, 200*s, "500"), old: during(60*s, 200*s, "500"), want: stays},
-		"one that never ends":                  {now: during(60*s, time.Hour, "500"), old: during(60*s, time.Hour, "500"), want: stays},
-		"a bad release during an outage":       {now: during(60*s, time.Hour, "crash"), old: during(60*s, 120*s, "crash"), want: back, within: 4 * time.Minute},
-		"a database that is down":              {now: during(60*s, 200*s, "crash"), old: ok, db: during(60*s, 200*s, "crash"), want: stays},
-		"stale connections to the database":    {now: stalePool, old: ok, db: during(60*s, 61*s, "crash"), want: stays},
-		"lost nodes":                           {now: fromAge(20*s, "lost"), old: ok, want: stays},
-		"a worker that exits by design":        {now: fromAge(20*s, "exit"), old: ok, isWorker: true, want: stays},
-		"one whose code for that is 3":         {now: fromAge(40*s, "crash"), old: fromAge(40*s, "crash"), isWorker: true, want: stays},
-		"a later release of another service":   {now: fromAge(40*s, "500"), old: ok, isFollowed: true, want: back, within: 90 * s},
-		"one of a database in another stack":   {now: stalePool, old: ok, db: during(60*s, 61*s, "crash"), isFollowed: true, want: stays},
-		"a service with a volume":              {now: fromAge(30*s, "crash"), writes: true, want: marked, within: 2 * time.Minute},
-		"a release with a migration":           {now: fromAge(30*s, "500"), migrates: true, want: marked, within: 80 * s},
+		"a good release":                           {now: ok, old: ok, want: stays},
+		"a crash after 30 s":                       {now: fromAge(30*s, "crash"), old: ok, want: back, within: 2 * time.Minute},
+		"crashes from the fourth minute":           {now: during(240*s, time.Hour, "crash"), old: ok, want: back, within: 280 * s},
+		"a trial that outlasts the watch":          {now: fromAge(130*s, "crash"), old: ok, want: back, within: 8 * time.Minute},
+		"a crash without a restart":                {now: fromAge(30*s, "crash"), old: ok, isSingle: true, want: back, within: 90 * s},
+		"errors after a minute":                    {now: fromAge(60*s, "500"), old: ok, want: back, within: 125 * s},
+		"a server that exits with 0":               {now: fromAge(20*s, "exit"), old: ok, want: back, within: 90 * s},
+		"errors after the watch":                   {now: fromAge(301*s, "500"), old: ok, want: stays},
+		"a deadlock":                               {now: fromAge(30*s, "hang"), old: ok, want: back, within: 2 * time.Minute},
+		"more visitors than it can take":           {now: fromAge(30*s, "hang"), idle: ok, old: ok, want: stays},
+		"stale connections to an outside database": {now: stalePool, old: ok, want: stays},
+		"errors that only visitors cause":          {now: fromAge(30*s, "500"), idle: ok, old: ok, want: back, within: 3 * time.Minute},
+		"one crash":                                {now: during(60*s, 61*s, "crash"), old: ok, want: stays},
+		"a short outage of an outside service":     {now: during(60*s, 75*s, "crash"), old: during(60*s, 75*s, "crash"), want: stays},
+		"a long one":                               {now: during(60*s, 200*s, "crash"), old: during(60*s, 200*s, "crash"), want: stays},
+		"one that causes errors":                   {now: during(60*s, 200*s, "500"), old: during(60*s, 200*s, "500"), want: stays},
+		"one that never ends":                      {now: during(60*s, time.Hour, "500"), old: during(60*s, time.Hour, "500"), want: stays},
+		"a bad release during an outage":           {now: during(60*s, time.Hour, "crash"), old: during(60*s, 120*s, "crash"), want: back, within: 4 * time.Minute},
+		"a database that is down":                  {now: during(60*s, 200*s, "crash"), old: ok, db: during(60*s, 200*s, "crash"), want: stays},
+		"stale connections to the database":        {now: stalePool, old: ok, db: during(60*s, 61*s, "crash"), want: stays},
+		"lost nodes":                               {now: fromAge(20*s, "lost"), old: ok, want: stays},
+		"a worker that exits by design":            {now: fromAge(20*s, "exit"), old: ok, isWorker: true, want: stays},
+		"one whose code for that is 3":             {now: fromAge(40*s, "crash"), old: fromAge(40*s, "crash"), isWorker: true, want: stays},
+		"a later release of another service":       {now: fromAge(40*s, "500"), old: ok, isFollowed: true, want: back, within: 90 * s},
+		"one of a database in another stack":       {now: stalePool, old: ok, db: during(60*s, 61*s, "crash"), isFollowed: true, want: stays},
+		"a service with a volume":                  {now: fromAge(30*s, "crash"), writes: true, want: marked, within: 2 * time.Minute},
+		"a release with a migration":               {now: fromAge(30*s, "500"), migrates: true, want: marked, within: 80 * s},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -153,6 +160,9 @@ func TestRule11_TheWatchUndoesOnlyABadRelease(t *testing.T) {
 				if tt.writes {
 					state.Writers = append(state.Writers, "s_app")
 				}
+				if tt.idle == nil {
+					tt.idle = tt.now
+				}
 				if tt.db == nil {
 					tt.db = ok
 				}
@@ -166,12 +176,16 @@ func TestRule11_TheWatchUndoesOnlyABadRelease(t *testing.T) {
 						return state, nil
 					},
 					Try: func(_ context.Context, old *object.ReleaseStep) (*Trial, error) {
-						if imageOf(old.Spec) != "1" || tt.old == nil {
+						trial := &slot{does: map[string]behaviour{"1": tt.old, "2": tt.idle}[imageOf(old.Spec)]}
+						if trial.does == nil {
 							t.Fatalf("it tries version %s", imageOf(old.Spec))
 						}
 						trials++
-						trial := &slot{does: tt.old}
 						return &Trial{Task: func() Task { trial.advance(began); return trial.tasks[0] }, Stop: func() { trials-- }}, nil
+					},
+					Restart: func(context.Context, *object.ReleaseStep, State) error {
+						app.tasks = nil
+						return nil
 					},
 				}
 				alsoBad, err := w.Watch(t.Context(), r)

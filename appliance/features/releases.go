@@ -39,8 +39,10 @@ func (r *Releases) Extend(a *engine.API) engine.Extension {
 	return engine.Extension{
 		Routes:     slices.Concat(plans.Routes(), r.stacks.Routes()),
 		PeerRoutes: r.stacks.PeerRoutes(),
-		Steps:      []pipeline.Step{stackapi.AddedMountsStep(), stackhistory.Step(), stackhistory.SweepStep(a.State)},
-		Problems:   stackstate.Problems,
+		Steps: []pipeline.Step{
+			stackapi.AddedMountsStep(), stackapi.FirstReleasesStep(), stackplan.LastImageStep(), stackhistory.Step(), stackhistory.SweepStep(a.State),
+		},
+		Problems: stackstate.Problems,
 	}
 }
 

@@ -25,12 +25,17 @@ func isStorePort(port string) bool {
 		"2181",  // ZooKeeper
 		"2379",  // etcd
 		"3306",  // MySQL, MariaDB
+		"4222",  // NATS
 		"5432",  // PostgreSQL
 		"5672",  // AMQP
 		"5984",  // CouchDB
+		"6333",  // Qdrant
 		"6379",  // Redis, Valkey
 		"7687",  // Neo4j
+		"7700",  // Meilisearch
 		"8086",  // InfluxDB
+		"8108",  // Typesense
+		"9009",  // ClickHouse, whose other ports are also those of applications
 		"9042",  // Cassandra, ScyllaDB
 		"9092",  // Kafka
 		"9200",  // Elasticsearch, OpenSearch

@@ -372,6 +372,10 @@ const (
 	// services then may not write to it.
 	// Set by: Skep
 	SharedByServices = "skep.shared-by-services"
+	// LastImage is the image of a removed service that wrote to the volume. A data store gets it again.
+	// Set by: Skep
+	// See: docs/rules.md#12-a-deploy-takes-the-newest-image-of-each-tag
+	LastImage = "skep.last-image"
 	// Scratch marks a temporary volume in which a backup is verified. The value is the name of the backed-up volume.
 	// Set by: Skep
 	// See: docs/backups.md

@@ -2,6 +2,7 @@ package stackapi
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -9,6 +10,7 @@ import (
 
 	"skep/admin"
 	"skep/admin/api"
+	"skep/admin/engine/pipeline"
 	"skep/admin/engine/swarmapi"
 	"skep/admin/engine/swarmstate"
 	"skep/admin/release"
@@ -27,10 +29,8 @@ func (a *API) undo(ctx context.Context, s store.Proposer, r *object.Release) err
 	if target == nil { // its user may only have to run a migration
 		return keepFailed(ctx, s, r, "It stays in place, because no earlier release has worked")
 	}
-	// A repeated deploy must not cause the rollback that the watch has left to a user.
-	changesNothing := !slices.ContainsFunc(r.Steps, func(step object.ReleaseStep) bool { return step.Changes() })
-	if r.Retry && changesNothing {
-		return keepFailed(ctx, s, r, fmt.Sprintf("It is not rolled back, because it has changed nothing. To return to release %d, run 'skep stack rollback %s'", target.Number, r.Stack))
+	if why := whyStays(r, target, snap.History(r.Stack)); why != "" {
+		return keepFailed(ctx, s, r, fmt.Sprintf("It is not rolled back, because %s. To return to release %d, run 'skep stack rollback %s'", why, target.Number, r.Stack))
 	}
 	upgraded := a.upgradedDataStores(ctx, snap, r, release.Whole(target, snap.History(r.Stack)))
 	// The other services could not work without it.
@@ -39,10 +39,7 @@ func (a *API) undo(ctx context.Context, s store.Proposer, r *object.Release) err
 	}
 	// All or nothing: if the release has switched a volume, that is undone too.
 	request := api.RollbackRequest{From: r.Number, To: target.Number, SwitchVolumes: true}
-	author := asAuthor(ctx, r, false)
-	if r.IsRecorded() { // it has no role. Each step of the target keeps its own restrictions.
-		author = admin.WithPrincipal(ctx, admin.Principal{Name: "the leader", Role: admin.Admin})
-	}
+	author := asAuthorOrLeader(ctx, r, false) // each step of the target keeps its own restrictions
 	_, err := retryStalePlans(func() (api.ReleaseReply, error) {
 		return a.planRollback(author, r.Stack, request, upgraded)
 	})
@@ -51,6 +48,44 @@ func (a *API) undo(ctx context.Context, s store.Proposer, r *object.Release) err
 		return err
 	}
 	return keepFailed(ctx, s, r, "It is not rolled back: "+err.Error())
+}
+
+// asAuthorOrLeader is [asAuthor], but also works for a release that came through Docker's API, and so has no role.
+func asAuthorOrLeader(ctx context.Context, r *object.Release, isRestricted bool) context.Context {
+	if r.IsRecorded() {
+		return admin.WithPrincipal(ctx, admin.Principal{Name: "the leader", Role: admin.Admin})
+	}
+	return asAuthor(ctx, r, isRestricted)
+}
+
+// whyStays returns why only a user may roll r back to target, or "".
+func whyStays(r, target *object.Release, history []*object.Release) string {
+	// A repeated deploy must not cause the rollback that the watch has left to a user.
+	if r.Retry && !slices.ContainsFunc(r.Steps, func(step object.ReleaseStep) bool { return step.Changes() }) {
+		return "it has changed nothing"
+	}
+	if stayed := release.StayedSince(target, history); stayed != nil {
+		return fmt.Sprintf("that would also undo release %d, which may have changed the data", stayed.Number)
+	}
+	for _, step := range r.Steps {
+		if step.Fails && step.Changes() && release.DeclinesRollback(&step) {
+			return "the failure_action of " + step.Name + " is not rollback"
+		}
+	}
+	return ""
+}
+
+// FirstReleasesStep keeps the swarm from rolling a service back to a version that has never worked. The user's next
+// step, such as a migration, needs the newest spec.
+func FirstReleasesStep() pipeline.Step {
+	return pipeline.Step{For: pipeline.AutoRollback, Apply: func(_ context.Context, c *pipeline.Change, _ *store.Tx) error {
+		history := c.State.History(c.Spec.Labels[api.StackLabel])
+		isDeploying := len(history) > 0 && history[len(history)-1].Outcome == object.Deploying
+		if isDeploying && release.HasNeverWorked(c.Spec.Name, history) {
+			return errors.New("no earlier version of it has worked")
+		}
+		return nil
+	}}
 }
 
 // keepFailed gives up the rollback of a failed release, and adds the reason to its error.

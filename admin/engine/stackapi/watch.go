@@ -39,6 +39,13 @@ func (a *API) watch(ctx context.Context, s store.Proposer, r *object.Release) er
 			}
 			return trial, err
 		},
+		Restart: func(ctx context.Context, step *object.ReleaseStep, now release.State) error {
+			a.State.Logger.WarnContext(ctx, "restarting a service that responds with errors, because a new task of it works", "service", step.Name)
+			live := object.Copy(*now.Service(step.Name))
+			live.Spec.TaskTemplate.ForceUpdate++
+			restart := &object.ReleaseStep{Name: step.Name, Action: object.StepUpdate, Spec: &live.Spec, Skips: true}
+			return a.send(asAuthorOrLeader(ctx, r, step.Restricted), r, restart, release.State{Services: []swarm.Service{live}})
+		},
 	}
 	result := object.Copy(r)
 	alsoBad, err := watcher.Watch(ctx, result)

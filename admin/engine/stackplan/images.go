@@ -101,9 +101,11 @@ func (p *planner) pin(ctx context.Context, spec *swarm.ServiceSpec, req api.Rele
 		req.Built, req.ResolveImage = nil, api.ResolveNever
 	}
 	keepsImage := release.KeepsImage(req, live, spec)
-	if !keepsImage && p.keepsDataStore(ctx, old, spec, req) {
-		result.warnings, keepsImage = p.newerImage(ctx, old, *spec, req), true
-		release.CopyImage(spec, live)
+	if !keepsImage {
+		if kept := p.keptDataStore(ctx, old, spec, req); kept != nil {
+			result.warnings, keepsImage = p.newerImage(ctx, old, kept, *spec, req), true
+			release.CopyImage(spec, kept)
+		}
 	}
 	if keepsImage {
 		// No lookup decides, so the image is marked as unconfirmed only if the service runs it with that mark.
