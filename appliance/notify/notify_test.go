@@ -101,7 +101,25 @@ func (w *world) RoundTrip(r *http.Request) (*http.Response, error) {
 		<-r.Context().Done()
 		return nil, r.Context().Err()
 	}
+	if after, isBusy := strings.CutPrefix(r.Host, "busy-"); isBusy {
+		return &http.Response{StatusCode: http.StatusTooManyRequests, Header: http.Header{"Retry-After": {after}}, Body: http.NoBody}, nil
+	}
 	return &http.Response{StatusCode: http.StatusOK, Body: io.NopCloser(strings.NewReader("ok"))}, nil
+}
+
+func TestRun_WaitsAsLongAsABusyServerAsks(t *testing.T) {
+	for server, pause := range map[string]time.Duration{"busy-900": 15 * time.Minute, "busy-99999999999": maxRetryAfter} {
+		inWorld(t, func(w *world) {
+			w.broken.Store(true)
+			w.add(server)
+			if got := w.pass(pause, server); len(got) != 1 {
+				t.Errorf("%s got %d posts before it was ready", server, len(got))
+			}
+			if got := w.pass(2*time.Minute, server); len(got) != 1 {
+				t.Errorf("%s got %d posts once it was ready", server, len(got))
+			}
+		})
+	}
 }
 
 func (w *world) add(name string) {

@@ -4,12 +4,14 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"net/http"
 	"net/url"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -53,18 +55,53 @@ func (s *Service) exchange(ctx context.Context, method string, n *object.Notifie
 		return answer, 0, fmt.Errorf("post to %s: %s", serverOf(n), redacted(err.Error(), req, n))
 	}
 	defer func() { _ = resp.Body.Close() }()
-	body, _ := io.ReadAll(io.LimitReader(resp.Body, maxAnswer)) // the status decides
+	body, _ := io.ReadAll(io.LimitReader(resp.Body, maxAnswer)) // a response that breaks off still has its status
 	answer = api.NotifierAnswer{
 		Status: strings.TrimSpace(fmt.Sprintf("%d %s", resp.StatusCode, http.StatusText(resp.StatusCode))),
 		Body:   strings.TrimSpace(redacted(string(body), req, n)),
 	}
 	switch resp.StatusCode / 100 {
 	case 2:
-		return answer, resp.StatusCode, nil
+		return answer, resp.StatusCode, discarded(n, body, answer)
 	case 3:
 		return answer, resp.StatusCode, fmt.Errorf("%s responded with %s, and redirects are not followed", serverOf(n), answer.Status)
 	}
-	return answer, resp.StatusCode, fmt.Errorf("%s responded with %s", serverOf(n), answer.Status)
+	err = fmt.Errorf("%s responded with %s", serverOf(n), answer.Status)
+	return answer, resp.StatusCode, refusalError{error: err, wait: retryAfter(resp.Header, time.Now())}
+}
+
+// discarded returns an error if a response with a status of success says in its body that the message had no effect.
+func discarded(n *object.Notifier, body []byte, answer api.NotifierAnswer) error {
+	// Healthchecks documents this body for an unknown check. Its "OK (rate limited)" is no failure: other pings have
+	// just reached the check.
+	if string(bytes.TrimSpace(body)) == "OK (not found)" {
+		return fmt.Errorf("%s has no check with this URL: remove the notifier, and add it with the check's current URL", serverOf(n))
+	}
+	// Slack's Web API reports every error in this form.
+	var result struct{ OK *bool }
+	if json.Unmarshal(body, &result) == nil && result.OK != nil && !*result.OK {
+		return fmt.Errorf("%s refused the message: %s", serverOf(n), answer.Body)
+	}
+	return nil
+}
+
+// refusalError is a response with an error status.
+type refusalError struct {
+	error
+	// wait is how long the server asks the sender to wait, or 0.
+	wait time.Duration
+}
+
+// retryAfter returns the pause that a response asks for, as seconds or as a date (RFC 9110, section 10.2.3).
+func retryAfter(h http.Header, now time.Time) time.Duration {
+	value := h.Get("Retry-After")
+	if seconds, err := strconv.ParseUint(value, 10, 64); err == nil {
+		return time.Duration(min(seconds, uint64(maxRetryAfter/time.Second))) * time.Second
+	}
+	if at, err := http.ParseTime(value); err == nil {
+		return min(max(at.Sub(now), 0), maxRetryAfter)
+	}
+	return 0
 }
 
 func request(ctx context.Context, method string, n *object.Notifier, m message) (*http.Request, error) {

@@ -114,3 +114,25 @@ func TestPost_FollowsNoRedirectAndShowsNoSecret(t *testing.T) {
 		t.Errorf("without a server: %v", err)
 	}
 }
+
+func TestPing_FailsIfTheBodyOfASuccessSaysThatItWasDiscarded(t *testing.T) {
+	for body, want := range map[string]string{
+		"OK":                "<nil>",
+		"OK (rate limited)": "<nil>",
+		`{"ok":true}`:       "<nil>",
+		`{"id":"a"}`:        "<nil>",
+		"OK (not found)\n":  "has no check with this URL",
+		`{"ok":false,"error":"no channel sesame"}`: `refused the message: {"ok":false,"error":"no channel ***"}`,
+	} {
+		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = fmt.Fprint(w, body) }))
+		n, err := newNotifier(api.NewNotifier{Format: formatHeartbeat, URL: server.URL + "/sesame"})
+		if err != nil {
+			t.Fatal(err)
+		}
+		s := &Service{Name: func() string { return "m1" }}
+		if _, err = s.ping(t.Context(), n, "all is well"); !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("%q: got %v, want %s", body, err, want)
+		}
+		server.Close()
+	}
+}

@@ -2,6 +2,7 @@ package notify
 
 import (
 	"context"
+	"errors"
 	"sync/atomic"
 	"time"
 
@@ -14,6 +15,8 @@ const (
 	minPause = 30 * time.Second
 	// A failed post is tried again after minRetry. The pause doubles up to maxRetry.
 	minRetry, maxRetry = 10 * time.Second, 5 * time.Minute
+	// maxRetryAfter limits the pause that a server can ask for.
+	maxRetryAfter = time.Hour
 	// saveTimeout limits one write of a record.
 	saveTimeout = 10 * time.Second
 )
@@ -99,7 +102,8 @@ func (s *sender) send(ctx context.Context, n *object.Notifier, c changes) {
 		if n.Heartbeat != 0 {
 			s.retry = min(s.retry, pause)
 		}
-		s.due = time.Now().Add(s.retry)
+		refusal, _ := errors.AsType[refusalError](err)
+		s.due = time.Now().Add(max(s.retry, refusal.wait))
 	}
 	s.state = n
 	changed := n.Heartbeat == 0 || n.Error != failure // a ping costs no write
