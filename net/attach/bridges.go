@@ -112,7 +112,7 @@ func (df *definer) ensureBridge(n *nodeNetwork) (made bool, err error) {
 	return df.link.EnsureBridge(b)
 }
 
-// repairBridges makes the bridges that are missing, and puts their ports back.
+// repairBridges makes the bridges that are missing, and puts back the ports that they have lost.
 func (df *definer) repairBridges(ctx context.Context) error {
 	df.defining.Lock()
 	defer df.defining.Unlock()
@@ -121,24 +121,38 @@ func (df *definer) repairBridges(ctx context.Context) error {
 		made, err := df.ensureBridge(n)
 		if made {
 			df.log.WarnContext(ctx, "recreated the bridge", "network", n.Name)
-			err = errors.Join(err, df.restorePorts(n))
 		}
 		errs = append(errs, err)
 	}
-	return errors.Join(errs...)
+	return errors.Join(append(errs, df.restorePorts(ctx))...)
 }
 
-// restorePorts makes the containers' devices ports of the network's bridge.
-func (df *definer) restorePorts(n *nodeNetwork) error {
+// restorePorts makes each container's device a working port of its network's bridge. A network manager that is
+// configured for all Ethernet devices takes them out of the bridge, or sets them down.
+func (df *definer) restorePorts(ctx context.Context) error {
+	attachments := df.registry.Attachments()
+	if len(attachments) == 0 {
+		return nil
+	}
+	devices, err := df.link.Devices()
+	if err != nil {
+		return err
+	}
 	var errs []error
-	for _, at := range df.registry.Attachments() {
-		d, ok := at.DeviceOn(n.ID)
-		if !ok || d.Veth == "" {
-			continue
-		}
-		errs = append(errs, df.link.SetBridge(d.Veth, n.bridge))
-		if n.Settings.NoICC {
-			errs = append(errs, df.link.SetIsolated(d.Veth))
+	for _, at := range attachments {
+		for _, d := range at.Devices {
+			n := df.registry.network(d.Network)
+			veth, exists := devices[d.Veth]
+			if !exists || n == nil { // the container has no veth here, or is being disconnected
+				continue
+			}
+			bridge, hasBridge := devices[n.bridge] // if not, ensureBridge has said why
+			if works := veth.Up && veth.Master == bridge.Index; works || !hasBridge {
+				continue
+			}
+			df.log.WarnContext(ctx, "another program has disconnected a container from its bridge; connecting it again",
+				"container", shortID(at.ID), "network", n.Name, "device", veth.Name)
+			errs = append(errs, df.link.RestorePort(veth, bridge, filtersBridges(), n.Settings.NoICC))
 		}
 	}
 	return errors.Join(errs...)

@@ -38,10 +38,12 @@ func (a *Attach) recover(ctx context.Context, found []*record) error {
 		a.log.WarnContext(ctx, "could not restore the rules for IPv6", "err", err)
 	}
 	for _, n := range a.allNetworks() {
-		_, err := a.ensureBridge(n)
-		if err = errors.Join(err, a.restorePorts(n)); err != nil {
-			a.log.WarnContext(ctx, "could not restore all devices of a network", "network", n.Name, "err", err)
+		if _, err := a.ensureBridge(n); err != nil {
+			a.log.WarnContext(ctx, "could not restore the bridge of a network", "network", n.Name, "err", err)
 		}
+	}
+	if err := a.restorePorts(ctx); err != nil {
+		a.log.WarnContext(ctx, "could not connect all containers to their bridges", "err", err)
 	}
 	a.setNames()
 	return nil
@@ -108,8 +110,8 @@ func (a *Attach) removeLeftovers() error {
 }
 
 // Run repairs what other programs change, until ctx ends. For example, the restart of
-// a firewall empties the packet filter, and network managers remove bridges that they
-// do not know.
+// a firewall empties the packet filter, and network managers remove bridges and ports
+// that they do not know.
 func (a *Attach) Run(ctx context.Context) error {
 	if problem, err := a.Firewall(ctx); problem != "" || err != nil {
 		a.log.WarnContext(ctx, "a firewall may be blocking container traffic", "found", problem, "err", err)

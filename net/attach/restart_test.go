@@ -11,11 +11,13 @@ import (
 	"os"
 	"path/filepath"
 	"reflect"
+	"strings"
 	"sync"
 	"syscall"
 	"testing"
 
 	"github.com/containerd/errdefs"
+	"github.com/moby/moby/api/types/network"
 	"github.com/vishvananda/netlink"
 
 	"skep/net/attach"
@@ -177,6 +179,9 @@ func TestRepair_ChangesOfOtherPrograms(t *testing.T) {
 			}
 			return netlink.LinkDel(l)
 		},
+		"port taken out": func() error { return netlink.LinkSetNoMaster(mustLink(t, web.Interface)) },
+		"port set down":  func() error { return netlink.LinkSetDown(mustLink(t, web.Interface)) },
+		"bridge down":    func() error { return netlink.LinkSetDown(mustLink(t, "skbbbbbb")) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			if err := harm(); err != nil {
@@ -185,7 +190,7 @@ func TestRepair_ChangesOfOtherPrograms(t *testing.T) {
 			// Refused at once where the rules are gone: the port's reservation
 			// takes no connection.
 			_, err := dialWithin(t, here{}, "tcp", "127.0.0.1:8080", silence)
-			if err == nil || (name != "bridge deleted" && !errors.Is(err, syscall.ECONNREFUSED)) {
+			if err == nil || (strings.HasPrefix(name, "table") && !errors.Is(err, syscall.ECONNREFUSED)) {
 				t.Fatalf("harm was done, but: %v", err)
 			}
 			if err := n.Repair(t.Context()); err != nil {
@@ -200,6 +205,29 @@ func TestRepair_ChangesOfOtherPrograms(t *testing.T) {
 	}
 	n.connect(t, "other", port("tcp", 8081, 80))
 	mustGet(t, here{}, "tcp", "127.0.0.1:8080", "web")
+}
+
+func TestRepair_KeepsARestoredPortIsolated(t *testing.T) {
+	n := newNode(t, "bbbbbb")
+	apart := n.create(t, network.CreateRequest{Name: "apart"}, "bridge.enable_icc=false")
+	web := n.connectTo(t, apart, "web")
+	veth := mustLink(t, web.Devices[0].Veth)
+	if err := errors.Join(netlink.LinkSetNoMaster(veth), n.Repair(t.Context())); err != nil {
+		t.Fatal(err)
+	}
+	if flags, err := netlink.LinkGetProtinfo(veth); err != nil || !flags.Isolated {
+		t.Errorf("the port has the flags %q: %v", flags.String(), err)
+	}
+	mustGet(t, here{}, "tcp", at(web.addr(t), 80), "web")
+}
+
+func mustLink(t *testing.T, name string) netlink.Link {
+	t.Helper()
+	l, err := netlink.LinkByName(name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return l
 }
 
 func TestOpen_RefusesABadScope(t *testing.T) {

@@ -56,15 +56,8 @@ func (c *Conn) AddVeth(v NewVeth) error {
 	if err = c.h.LinkAdd(pair); err != nil {
 		return fmt.Errorf("add veth %s: %w", v.Name, err)
 	}
-	if v.Hairpin {
-		if err = c.h.LinkSetHairpin(pair, true); err != nil {
-			return fmt.Errorf("set hairpin of %s: %w", v.Name, err)
-		}
-	}
-	if v.Isolated {
-		if err = c.SetIsolated(v.Name); err != nil {
-			return err
-		}
+	if err = c.setPortModes(device(pair), v.Hairpin, v.Isolated); err != nil {
+		return err
 	}
 	if err = v.setPeer(); err != nil {
 		return err
@@ -99,8 +92,34 @@ func (v NewVeth) setPeer() error {
 	})
 }
 
-// SetIsolated keeps a port from reaching the other isolated ports of its bridge.
-func (c *Conn) SetIsolated(name string) error {
-	d := Device{Name: name}
-	return wrapSet("isolation", d, c.h.LinkSetIsolated(d.link(), true))
+// RestorePort puts a device of [Conn.AddVeth] back on its bridge. The kernel forgets a port's modes when it leaves
+// the bridge, so the device is down until it has them again: an isolated container reaches no other in between, and an
+// interrupted call leaves a device that is visibly broken.
+func (c *Conn) RestorePort(port, bridge Device, hairpin, isolated bool) error {
+	if err := c.h.LinkSetDown(port.link()); err != nil {
+		return fmt.Errorf("set %s down: %w", port.Name, err)
+	}
+	if err := c.h.LinkSetMasterByIndex(port.link(), bridge.Index); err != nil {
+		return fmt.Errorf("put %s on %s: %w", port.Name, bridge.Name, err)
+	}
+	if err := c.setPortModes(port, hairpin, isolated); err != nil {
+		return err
+	}
+	if err := c.SetUp(port); err != nil {
+		return err
+	}
+	return c.syncCarrier(bridge.Name)
+}
+
+// setPortModes turns on the modes that [NewVeth] describes.
+func (c *Conn) setPortModes(port Device, hairpin, isolated bool) error {
+	if hairpin {
+		if err := c.h.LinkSetHairpin(port.link(), true); err != nil {
+			return wrapSet("hairpin", port, err)
+		}
+	}
+	if isolated {
+		return wrapSet("isolation", port, c.h.LinkSetIsolated(port.link(), true))
+	}
+	return nil
 }
