@@ -55,6 +55,7 @@ func convert(id string, spec *specs.Spec) (*configs.Config, error) {
 	if err != nil {
 		return nil, fmt.Errorf("convert specification: %w", err)
 	}
+	dropUnusedErrnos(cfg.Seccomp)
 	return cfg, nil
 }
 

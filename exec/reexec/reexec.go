@@ -77,6 +77,7 @@ func (j *Job) do(c *shim.Creator) (err error) {
 		p.Stdin, p.Stdout, p.Stderr = c.Stdin, c.Stdout, c.Stderr
 	}
 	if err = ctr.Run(p); err != nil {
+		err = blameSeccomp(err, ctr.Config().Seccomp)
 		if p.Init {
 			err = errors.Join(err, ctr.Destroy())
 		}
