@@ -80,6 +80,9 @@ func configureNode(ctx context.Context, path string, logs io.Writer) (*node, err
 		n.logger.ErrorContext(ctx, "because of an error, the node file is not used", "reason", start.Problem)
 	}
 	raisePriority(ctx, n.logger)
+	if err = passOnOpenFiles(); err != nil {
+		n.logger.WarnContext(ctx, "containers may get a low limit of open files", "err", err)
+	}
 	if err = hostos.Adapt(cfg); err != nil {
 		return nil, err
 	}
