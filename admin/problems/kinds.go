@@ -57,6 +57,7 @@ const (
 	SystemOld            Kind = "os-image-old"
 	NoTimeServer         Kind = "no-time-server"
 	NoControlGroups      Kind = "no-cgroups"
+	CannotStart          Kind = "cannot-start-containers"
 	CDIFileBroken        Kind = "cdi-file-broken"
 	FileDamaged          Kind = "file-damaged"
 	StateLost            Kind = "state-lost"

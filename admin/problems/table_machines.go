@@ -240,6 +240,11 @@ var machineGroups = []group{
 			Meaning:  "Control groups (cgroups) are not available, so no container can run.",
 		},
 		{
+			Kind: CannotStart, Severity: Critical, Subject: OfNode,
+			Sentence: "this node cannot start containers: %s",
+			Meaning:  "The [kernel is too old](requirements.md#on-an-existing-linux-system), or the binary was [built without seccomp](dev/testing.md#build-without-make).",
+		},
+		{
 			Kind: CDIFileBroken, Severity: Warning, Subject: OfFile,
 			Sentence: "containers cannot use the devices described in the CDI file {}: %s",
 			Meaning:  "A [CDI file](gpus.md) cannot be read, or defines a device that another file also defines.",

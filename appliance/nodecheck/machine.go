@@ -38,6 +38,17 @@ func ControlGroups(why string) []problems.Problem {
 		WithHint("mount -t cgroup2 cgroup2 /sys/fs/cgroup  # then start the node again")}
 }
 
+// Runtime reports why the node's kernel or binary cannot start containers. Both errors may be nil.
+func Runtime(kernel, build error) (all []problems.Problem) {
+	if kernel != nil {
+		all = append(all, problems.New(problems.CannotStart, "", kernel).WithPart("kernel").WithHint("skep info --format '{{.KernelVersion}}'  # on this node"))
+	}
+	if build != nil {
+		all = append(all, problems.New(problems.CannotStart, "", build).WithPart("build"))
+	}
+	return all
+}
+
 // BrokenCDI reports the CDI files that cannot be used, given the reason for each path.
 func BrokenCDI(broken map[string]string) (all []problems.Problem) {
 	for _, path := range slices.Sorted(maps.Keys(broken)) {

@@ -45,6 +45,8 @@ func TestChecks_NameWhatIsWrongAndWhatHelps(t *testing.T) {
 	}{
 		{nodecheck.BrokenCDI(map[string]string{"/etc/cdi/a.yaml": "no kind"}), "containers cannot use the devices described in the CDI file /etc/cdi/a.yaml: no kind", "nvidia-ctk"},
 		{nodecheck.ControlGroups("none are mounted"), "no container can run on this node: none are mounted", "mount -t cgroup2"},
+		{nodecheck.Runtime(errors.New("no openat2"), nil), "this node cannot start containers: no openat2", "KernelVersion"},
+		{nodecheck.Runtime(nil, errors.New("no seccomp")), "this node cannot start containers: no seccomp", ""},
 		{clock(time.Minute), "this machine's clock is 1m0s behind that of the manager 10.0.0.2:2377", "NTP"},
 		{clock(-time.Hour), "this machine's clock is 1h0m0s ahead of that of the manager 10.0.0.2:2377", "NTP"},
 		{certificate(-85*day, 5*day), "no manager has renewed this node's certificate, which expires on 2026-05-06", "skep node ls"},

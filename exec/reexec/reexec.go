@@ -10,6 +10,7 @@ import (
 	"github.com/opencontainers/runc/libcontainer"
 	_ "github.com/opencontainers/runc/libcontainer/nsenter" // enters namespaces before Go starts
 	"github.com/opencontainers/runc/libcontainer/seccomp"
+	"golang.org/x/sys/unix"
 
 	"skep/exec/shim"
 )
@@ -34,6 +35,19 @@ func CheckBuild() error {
 		return nil
 	}
 	return errors.New("this binary was built without seccomp support: run 'make build' in the source tree, and use bin/skep")
+}
+
+// CheckKernel returns an error if the kernel is too old for containers. It tries the newest system call that they all
+// need, because distributions add system calls to old versions, and a sandbox around the node may withhold them.
+func CheckKernel() error {
+	fd, err := unix.Openat2(unix.AT_FDCWD, "/", &unix.OpenHow{Flags: unix.O_PATH | unix.O_CLOEXEC})
+	if err == nil {
+		return unix.Close(fd)
+	}
+	if errors.Is(err, unix.ENOSYS) {
+		return errors.New("the kernel does not provide the system call openat2: upgrade to Linux 5.6 or later")
+	}
+	return nil // such as too many open files, which says nothing about the kernel
 }
 
 func creator() int {

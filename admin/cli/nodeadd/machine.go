@@ -194,7 +194,7 @@ func (m *machine) inspectNewNode(ctx context.Context) error {
 	m.facts.faults = nil
 	for _, p := range found {
 		// Problems of an earlier membership or of its volumes can be resolved only after it has joined.
-		if slices.Contains([]problems.Kind{problems.NoControlGroups, problems.DiskFailed, problems.DiskFull}, p.Kind) {
+		if slices.Contains([]problems.Kind{problems.NoControlGroups, problems.CannotStart, problems.DiskFailed, problems.DiskFull}, p.Kind) {
 			m.facts.faults = append(m.facts.faults, describe(p))
 		}
 	}

@@ -168,6 +168,10 @@ func (s survey) unfit() (reasons []string) {
 	if !s.hasTool("systemd") && !s.is("running") {
 		reasons = append(reasons, "the machine does not run systemd: install the binary and start 'skep boot' with its init system first")
 	}
+	// A running node tests the system calls themselves, which its distribution may have added to an old version.
+	if isTooOld(s.get("kernel")) && !s.is("running") {
+		reasons = append(reasons, fmt.Sprintf("the machine has Linux %s, but nodes need %d.%d or later: upgrade its kernel", s.get("kernel"), oldestMajor, oldestMinor))
+	}
 	if s.is("no-feature") {
 		reasons = append(reasons, fmt.Sprintf("the machine's kernel %s does not provide %s: if the kernel was just upgraded, reboot. A container such as LXC may not allow them",
 			s.get("kernel"), s.get("no-feature")))
@@ -179,4 +183,14 @@ func (s survey) unfit() (reasons []string) {
 		reasons = append(reasons, fmt.Sprintf("the disk of /var/lib/skep has %d MiB free, but a node needs at least %d MiB", free>>10, minFreeMiB))
 	}
 	return reasons
+}
+
+// The oldest version of Linux that runs containers is the first with openat2.
+const oldestMajor, oldestMinor = 5, 6
+
+// isTooOld takes the output of "uname -r".
+func isTooOld(release string) bool {
+	var major, minor int
+	_, err := fmt.Sscanf(release, "%d.%d", &major, &minor)
+	return err == nil && slices.Compare([]int{major, minor}, []int{oldestMajor, oldestMinor}) < 0
 }

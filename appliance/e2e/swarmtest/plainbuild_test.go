@@ -31,6 +31,9 @@ func TestBuildWithoutSeccomp_SaysHowToGetAFullOne(t *testing.T) {
 		t.Errorf("the log of the boot does not say %q", remedy)
 	}
 	skep := n.CLI(t, binary)
+	if out, err := skep.Try("status", "--check"); err == nil || !strings.Contains(out, remedy) {
+		t.Errorf("status: got %q and %v, want a problem with %q", out, err, remedy)
+	}
 	skep.LoadBusybox()
 	if out, err := skep.Try("run", "--rm", "busybox", "true"); err == nil || !strings.Contains(out, remedy) {
 		t.Errorf("run: got %q and %v, want an error with %q", out, err, remedy)

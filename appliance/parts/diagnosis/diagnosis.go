@@ -32,6 +32,7 @@ import (
 	"skep/appliance/parts/workloads"
 	"skep/appliance/status"
 	"skep/appliance/users"
+	"skep/exec/reexec"
 	"skep/store"
 )
 
@@ -101,6 +102,7 @@ func (d *Diagnosis) Examine(f *problems.Facts) {
 		nodecheck.OldImages(d.Machine.Room.Failure()),
 		nodecheck.SlowDisk(m.SlowDisk()),
 		nodecheck.ControlGroups(status.NoCgroups()),
+		nodecheck.Runtime(reexec.CheckKernel(), reexec.CheckBuild()),
 		nodecheck.BrokenCDI(d.Machine.Host.Devices().Broken),
 		nodecheck.DataPort(d.Network.Plane.TakenPort()),
 		nodecheck.Clocks(d.clocks.Ahead()),

@@ -3,6 +3,7 @@ package workloads
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"slices"
 	"strings"
@@ -112,7 +113,7 @@ func (w *Workloads) Close() {
 // binary, or else the binary itself.
 func (w *Workloads) Install(ctx context.Context) (err error) {
 	// The node still starts, because it can serve as a manager.
-	if err := reexec.CheckBuild(); err != nil {
+	if err := errors.Join(reexec.CheckKernel(), reexec.CheckBuild()); err != nil {
 		w.logger.ErrorContext(ctx, "this node cannot start containers", "err", err)
 	}
 	var program shim.Program = shim.Self{}
