@@ -6,7 +6,6 @@ import (
 	_ "embed"
 	"fmt"
 	"path/filepath"
-	"regexp"
 	"time"
 
 	"skep/admin/cli/apiclient"
@@ -102,20 +101,42 @@ func (m *machine) upload(ctx context.Context) error {
 	return err
 }
 
-// unpack installs the upload. dpkg and rpm fail at once if another program holds their lock, so it tries again.
+// unpack installs the upload.
 func (m *machine) unpack(ctx context.Context) error {
-	isLocked := regexp.MustCompile(`locked by another process|transaction lock.*temporarily unavailable`).MatchString
+	step := func(args ...string) error {
+		_, err := m.server.shell.Run(ctx, installScript, args...)
+		return err
+	}
+	return installation{
+		isLocked: func() bool { return step("locked", m.server.upload.kind) == nil },
+		install:  func() error { return step(m.server.upload.kind) },
+		waiting:  func() { m.say("waiting for another program to release the package manager's lock") },
+	}.run(ctx)
+}
+
+// installation waits for the lock of dpkg or rpm, which both fail at once if another program holds it.
+type installation struct {
+	isLocked func() bool
+	install  func() error
+	// waiting is called before the first pause.
+	waiting func()
+}
+
+func (i installation) run(ctx context.Context) error {
 	deadline := time.Now().Add(lockTimeout)
-	for attempt := 0; ; attempt++ {
-		out, err := m.server.shell.Run(ctx, installScript, m.server.upload.kind)
-		if err == nil || !isLocked(out) || time.Now().After(deadline) {
-			return err
+	for attempt := 0; time.Now().Before(deadline); attempt++ {
+		if !i.isLocked() {
+			// Another program may take the lock between the test and the installation.
+			if err := i.install(); err == nil || !i.isLocked() {
+				return err
+			}
 		}
 		if attempt == 0 {
-			m.say("waiting for another program to release the package manager's lock")
+			i.waiting()
 		}
 		if err := pace.Pause(ctx, time.Second); err != nil {
 			return err
 		}
 	}
+	return i.install() // its error names the holder of the lock
 }

@@ -14,7 +14,27 @@ put() {
 	mv -f "$2.new" "$2"
 }
 
+# locked FILE...: succeeds if a process that holds a lock has one of the files open. dpkg and rpm use fcntl locks, which
+# no standard program can test, and exit with the same status as for any other error.
+locked() {
+	while read -r _ _ _ _ pid _; do
+		for descriptor in /proc/"$pid"/fd/*; do
+			# shellcheck disable=SC3013 # dash, bash and BusyBox have -ef
+			for file; do [ ! "$descriptor" -ef "$file" ] || return 0; done
+		done
+	done </proc/locks
+	return 1
+}
+
 case $1 in
+locked) # KIND: succeeds if another program holds the lock of the package manager
+	dpkg=${DPKG_ADMINDIR:-/var/lib/dpkg}
+	case $2 in
+	deb) locked "$dpkg/lock-frontend" "$dpkg/lock" ;;
+	rpm) locked "$(rpm --eval %_rpmlock_path)" ;;
+	*) false ;;
+	esac
+	;;
 receive) # KIND SHA256
 	trap 'rm -rf $stage' EXIT
 	rm -rf $stage
@@ -25,7 +45,8 @@ receive) # KIND SHA256
 	;;
 # dpkg and rpm download nothing, unlike apt and dnf.
 deb) DEBIAN_FRONTEND=noninteractive dpkg --install --refuse-downgrade --force-confold $stage/skep.deb ;;
-rpm) rpm --upgrade --replacepkgs $stage/skep.rpm ;;
+# The package has no signature, which RPM 6 requires by default. The user has chosen the file, and its checksum has matched.
+rpm) rpm --upgrade --replacepkgs --nosignature $stage/skep.rpm ;;
 tar.gz)
 	tar -xzof $stage/skep.tar.gz -C $stage
 	PREFIX=$prefix sh $stage/*/install
