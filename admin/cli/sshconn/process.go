@@ -25,10 +25,10 @@ type process struct {
 	err    error
 }
 
-func (t Target) command(ctx context.Context, remote string, stderr *tail) *exec.Cmd {
+func (t Target) command(ctx context.Context, remote string, stderr *tail, b *banner) *exec.Cmd {
 	args := t.args("-T", "-a", "-o", "ConnectTimeout="+t.connectTimeout(ctx), "-o", "ServerAliveInterval=30", "-o", "RemoteCommand=none")
 	cmd := exec.CommandContext(ctx, "ssh", append(args, remote)...)
-	cmd.Stderr = stderr
+	cmd.Stderr = io.MultiWriter(stderr, b)
 	cmd.WaitDelay = time.Second // a ProxyCommand can keep the standard error open
 	return cmd
 }
@@ -45,12 +45,13 @@ func (t Target) start(ctx context.Context, remote string) (*process, error) {
 	}
 	defer childStdout.Close()
 	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
-	p := &process{host: t.Name(), stdout: bufio.NewReader(stdout), exited: make(chan struct{})}
+	b := &banner{out: os.Stderr}
+	p := &process{host: t.Name(), stdout: bufio.NewReader(bannerEnder{stdout: stdout, banner: b}), exited: make(chan struct{})}
 	p.stop = func() {
 		cancel()
 		_ = stdout.Close()
 	}
-	cmd := t.command(ctx, remote, &p.stderr)
+	cmd := t.command(ctx, remote, &p.stderr, b)
 	cmd.Stdout = childStdout
 	if err := t.shield(ctx, cmd); err != nil {
 		p.stop()
@@ -65,6 +66,7 @@ func (t Target) start(ctx context.Context, remote string) (*process, error) {
 	}
 	go func() {
 		p.err = cmd.Wait()
+		b.end()
 		close(p.exited)
 	}()
 	return p, nil

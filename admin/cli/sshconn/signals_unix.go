@@ -46,7 +46,9 @@ func (t Target) authenticatesItself(ctx context.Context) (bool, error) {
 		return true, nil
 	}
 	var stderr tail
-	master := t.command(ctx, "exit", &stderr)
+	b := &banner{out: os.Stderr}
+	defer b.end()
+	master := t.command(ctx, "exit", &stderr, b)
 	// Any other status is that of the remote command.
 	if err := master.Run(); master.ProcessState.ExitCode() == 255 {
 		return false, failure(t.Name(), stderr, err)
