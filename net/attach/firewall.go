@@ -103,7 +103,7 @@ func (p *prober) findBlockage(ctx context.Context) (found *blockage, err error) 
 		return nil, fmt.Errorf("look for a firewall: %w", err)
 	}
 	if found != nil {
-		found.ufw = slices.ContainsFunc(chains, func(c nft.Other) bool { return strings.HasPrefix(c.Name, "ufw-") })
+		found.ufw = slices.ContainsFunc(chains, func(c nft.Other) bool { return firewall.IsOfActiveUfw(c.Name) })
 	}
 	const ownChanges = 2 // the probe has added and deleted its table
 	p.lastProbe = probeResult{time.Now(), generation + ownChanges, found}

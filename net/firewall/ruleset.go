@@ -25,7 +25,7 @@ import (
 
 // Ruleset is a copy of the rules of other programs. The zero value lets everything pass.
 type Ruleset struct {
-	// Ufw and Firewalld are set if those programs have chains.
+	// Ufw and Firewalld are set if those programs are on.
 	Ufw, Firewalld bool
 	// Translates is set if a rule leads ports of the machine elsewhere, as Docker's do.
 	Translates bool
@@ -104,8 +104,11 @@ func Legacy(family string) bool {
 	return err == nil && slices.Contains(strings.Fields(string(b)), "filter")
 }
 
+// IsOfActiveUfw reports whether a chain shows that ufw is on. "ufw disable" leaves its other chains behind, empty.
+func IsOfActiveUfw(chain string) bool { return strings.HasPrefix(chain, "ufw-user-") }
+
 func (r *Ruleset) add(c *chain) {
-	r.Ufw = r.Ufw || strings.HasPrefix(c.spec.Name, "ufw-")
+	r.Ufw = r.Ufw || IsOfActiveUfw(c.spec.Name)
 	r.Firewalld = r.Firewalld || c.spec.Table.Name == "firewalld"
 	r.Translates = r.Translates || slices.ContainsFunc(slices.Concat(c.rules...), translates)
 	if c.spec.Hooknum != nil && c.spec.Priority != nil && c.spec.Type == nftables.ChainTypeFilter {

@@ -26,7 +26,7 @@ type run struct {
 	options  options
 	machines []*machine
 	swarm    *cluster
-	// otherServers are the members that were not listed, but whose firewalls are to be opened.
+	// otherServers are the members that were not listed, but whose firewalls are to be opened or examined.
 	otherServers []*machine
 	// tried has their hosts, and those at which the login has failed.
 	tried []string

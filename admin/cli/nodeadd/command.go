@@ -94,7 +94,7 @@ func Command(docker command.Cli, cfg Config) *cobra.Command {
 	flags.StringVar(&o.email, "email", "", "Enable the HTTPS proxy with this contact `address`, and accept the terms of Let's Encrypt")
 	flags.StringVar(&o.packagePath, "package", "", "Install this .deb, .rpm, .tar.gz or binary, or the matching one from a release directory (default: this binary)")
 	flags.StringVar(&o.advertise, "advertise-addr", "", "Network interface, or for a single machine the address, at which other nodes reach it")
-	flags.BoolVar(&o.openFirewall, "open-firewall", false, "Add the rules that the swarm needs to ufw or firewalld, over ssh")
+	flags.BoolVar(&o.openFirewall, "open-firewall", false, "Add the rules that the swarm needs to ufw, firewalld or iptables, over ssh")
 	flags.BoolVar(&o.replace, "replace", false, "Replace the old node entry of a reinstalled machine without asking")
 	flags.BoolVar(&o.dryRun, "dry-run", false, "Only check the machines")
 	flags.DurationVar(&o.timeout, "timeout", time.Minute, "How long to wait for a machine to boot, to join, or to start a container")

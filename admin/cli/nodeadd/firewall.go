@@ -3,6 +3,7 @@ package nodeadd
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -13,88 +14,55 @@ import (
 
 	"skep/admin/cli/apiclient"
 	"skep/admin/cli/sshconn"
-	"skep/admin/config"
 	"skep/store/object"
 	"skep/store/tunnel"
 )
 
-const activeFirewall = `
-if ufw status 2>/dev/null | grep -q '^Status: active'; then echo ufw
-elif firewall-cmd --state >/dev/null 2>&1; then echo firewalld
-fi`
-
-// openings are what a node's firewall must let through.
-type openings struct {
-	peers []netip.Addr
-	// bridge is the node's default bridge, whose containers may connect to other machines. It may be empty.
-	bridge string
-	proxy  bool
-}
-
-// commands returns the commands for "firewalld", or else for ufw.
-func (o openings) commands(firewall string, s swarmState) (all [][]string) {
-	add := func(format string, args ...any) { all = append(all, strings.Fields(fmt.Sprintf(format, args...))) }
-	if firewall == "firewalld" {
-		for _, peer := range o.peers {
-			add("firewall-cmd --permanent --zone=trusted --add-source=%s", peer)
-		}
-		if o.proxy {
-			add("firewall-cmd --permanent --add-service=http --add-service=https")
-		}
-		if o.bridge != "" {
-			add("firewall-cmd --permanent --zone=trusted --add-interface=%s+", o.bridge)
-		}
-		add("firewall-cmd --reload")
-		return all
-	}
-	// Only the swarm's ports, because a provider gives the address of a retired server to a stranger.
-	for _, peer := range o.peers {
-		add("ufw allow from %s to any port %s,7946 proto tcp", peer, s.managerPorts())
-		add("ufw allow from %s to any port %s,%d,7946 proto udp", peer, s.managerPorts(), s.overlayPort())
-		add("ufw allow from %s proto esp", peer)
-	}
-	if o.proxy {
-		add("ufw allow 80,443/tcp")
-	}
-	if o.bridge != "" {
-		add("ufw route allow in on %s+", o.bridge)
-	}
-	return all
-}
-
-// managerPorts returns the default port of managers and those in use, separated by commas.
-func (s swarmState) managerPorts() string {
-	ports := []string{"2377"}
-	for _, n := range s.managers() {
-		if address, err := netip.ParseAddrPort(n.ManagerStatus.Addr); err == nil {
-			ports = config.Union(ports, fmt.Sprint(address.Port()))
-		}
-	}
-	return strings.Join(ports, ",")
-}
-
-// firewall returns "ufw" or "firewalld" if the machine is a server on which that is active.
-func (m *machine) firewall(ctx context.Context) string {
+// firewall returns the machine's firewall, if it is a server that has a known one.
+func (m *machine) firewall(ctx context.Context) firewall {
 	if m.server == nil {
-		return ""
+		return noFirewall
 	}
 	name, _ := m.server.shell.Run(ctx, activeFirewall) // the next step reports a lost connection
-	return name
+	return firewall(name)
 }
 
+// addRule runs a command of [openings.commands]. Unlike ufw and firewalld, iptables would add the same rule again.
+const addRule = `
+program=$1; shift
+if [ "$1" = -I ]; then shift; "$program" -C "$@" 2>/dev/null || "$program" -I "$@"; else exec "$program" "$@"; fi`
+
 func (r *run) open(ctx context.Context, m *machine, o openings) error {
-	firewall := m.firewall(ctx)
-	if firewall == "" {
-		m.say("no active ufw or firewalld to change")
+	f := m.firewall(ctx)
+	if f == noFirewall {
+		m.say("no active firewall to change")
 		return nil
 	}
-	for _, command := range o.commands(firewall, r.swarm.state) {
+	if f == firewalld && o.bridge != "" {
+		if m.succeeds(ctx, "firewall-cmd", "--zone=trusted", "--query-interface="+o.bridge+"+") {
+			// Only a user's network is blocked. The firewall was set up before, and its open ports may be in use.
+			o.bridge = ""
+		} else if !m.succeeds(ctx, "iptables", "--version") {
+			// firewalld would store the direct rules, and then fail at every reload.
+			return errors.New("firewalld needs the package iptables to keep published ports closed: install it")
+		}
+	}
+	commands := o.commands(f, r.swarm.state)
+	for _, command := range commands {
 		m.say("%s", strings.Join(command, " "))
-		if _, err := m.server.shell.Run(ctx, `exec "$@"`, command...); err != nil {
+		if _, err := m.server.shell.Run(ctx, addRule, command...); err != nil {
 			return err
 		}
 	}
+	if f == plainIptables && len(commands) > 0 {
+		r.warn("%s loses the new iptables rules at its next boot: add them to the file or script that sets up its firewall.", m.name)
+	}
 	return nil
+}
+
+func (m *machine) succeeds(ctx context.Context, command ...string) bool {
+	_, err := m.server.shell.Run(ctx, `exec "$@"`, command...)
+	return err == nil
 }
 
 // openFirewalls lets the listed machines and the swarm's nodes reach each other, if the user has asked for that.
@@ -159,7 +127,7 @@ func (r *run) logInToOthers(ctx context.Context, hosts []string) {
 		}
 		r.tried = append(r.tried, host)
 		if err := m.logIn(ctx, r.swarm.stored); err != nil {
-			r.warn("cannot change the firewall of %s: %v", m.name, sshconn.Reword(err))
+			r.warn("cannot reach the firewall of %s: %v", m.name, sshconn.Reword(err))
 			m.close()
 			continue
 		}
@@ -202,29 +170,41 @@ func (r *run) routeSource(ctx context.Context, m *machine) netip.Addr {
 
 // firewallAdvice returns the rules that let a machine and some nodes reach each other.
 func (r *run) firewallAdvice(ctx context.Context, m *machine, nodes []swarm.Node) string {
+	state := r.swarm.state
 	lines := []string{fmt.Sprintf("All firewalls between the nodes, including your provider's, must allow TCP %s, UDP %d, and TCP and UDP 7946:",
-		r.swarm.state.managerPorts(), r.swarm.state.overlayPort())}
-	firewall := m.firewall(ctx)
-	add := func(node string, peers ...netip.Addr) {
-		for _, command := range (openings{peers: peers}).commands(firewall, r.swarm.state) {
-			lines = append(lines, fmt.Sprintf("  on %s: %s", node, strings.Join(command, " ")))
-		}
-	}
+		state.managerPorts(), state.overlayPort())}
+	ownFirewall := m.firewall(ctx)
 	own := r.sourceAddress(ctx, m)
 	var others []netip.Addr
 	for _, n := range nodes {
-		if n.ID != m.facts.swarm.NodeID && n.Status.State != swarm.NodeStateDown && own.IsValid() {
-			add(n.Description.Hostname, own)
-			others = append(others, addressOf(n))
+		if n.ID == m.facts.swarm.NodeID || n.Status.State == swarm.NodeStateDown || !own.IsValid() {
+			continue
+		}
+		f := ownFirewall // a guess, if the node cannot be asked
+		if other := r.machineOf(ctx, n); other != nil {
+			f = other.firewall(ctx)
+		}
+		lines = append(lines, openings{peers: []netip.Addr{own}}.advice(n.Description.Hostname, f, state)...)
+		others = append(others, addressOf(n))
+	}
+	lines = append(lines, openings{peers: others}.advice(m.facts.hostname, ownFirewall, state)...)
+	return strings.Join(lines, "\n") + r.openFirewallHint(m)
+}
+
+// machineOf returns a member's machine, and logs in if necessary. It returns nil if the context has no ssh address for it.
+func (r *run) machineOf(ctx context.Context, n swarm.Node) *machine {
+	r.logInToOthers(ctx, []string{r.swarm.stored.HostOf(n.ID)})
+	for _, m := range slices.Concat(r.machines, r.otherServers) {
+		if m.facts.swarm.NodeID == n.ID {
+			return m
 		}
 	}
-	add(m.facts.hostname, others...)
-	return strings.Join(lines, "\n") + r.openFirewallHint(m)
+	return nil
 }
 
 func (r *run) openFirewallHint(m *machine) string {
 	if r.options.openFirewall || m.server == nil {
 		return ""
 	}
-	return "\n--open-firewall adds these rules to ufw or firewalld."
+	return "\n--open-firewall adds these rules to ufw, firewalld or iptables."
 }

@@ -111,7 +111,7 @@ func (r *run) visit(ctx context.Context, m *machine) {
 // nothing, because only the user knows from which addresses people may connect.
 func (r *run) warnOfClosedAPIs(ctx context.Context) {
 	firewalled := slices.DeleteFunc(slices.Clone(r.machines), func(m *machine) bool {
-		return m.plan.role != swarm.NodeRoleManager || len(r.swarm.state.managers()) == 1 || m.firewall(ctx) == ""
+		return m.plan.role != swarm.NodeRoleManager || len(r.swarm.state.managers()) == 1 || m.firewall(ctx) == noFirewall
 	})
 	var ports api.Ports
 	if len(firewalled) == 0 || apiclient.Get(ctx, r.swarm.manager, api.PortsPath, &ports) != nil {

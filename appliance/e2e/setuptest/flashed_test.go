@@ -99,7 +99,7 @@ func TestFlashed_ABlockedOverlayPortFailsTheCommand(t *testing.T) {
 	r.flashed("m1")
 	walled := r.flashed("w1")
 	walled.Shell(t, "iptables -A INPUT -p udp --dport 4789 -j DROP")
-	r.fails("skep node add --name prod $m1 $w1", "UDP port 4789 do not get through between w1 and m1", `on w1: ufw allow from 10\.0\.0\.12`)
+	r.fails("skep node add --name prod $m1 $w1", "UDP port 4789 do not get through between w1 and m1", `w1 must admit 10\.0\.0\.12`)
 	r.run("skep --context prod service ls -q", "^$")
 	walled.Shell(t, "iptables -F INPUT")
 	r.run("skep node add --name prod --manager $m1 $w1", "will be promoted", "WARNING: with two managers")
