@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/moby/moby/api/types/swarm"
+
+	"skep/store/plaintext"
 )
 
 // Limits of one node's report.
@@ -39,12 +41,7 @@ type Report struct {
 
 // Shorten returns problems within the limits of a report.
 func Shorten(all []Problem) (short []Problem) {
-	cut := func(text string) string {
-		if len(text) <= maxText {
-			return text
-		}
-		return strings.ToValidUTF8(text[:maxText-3], "") + "..."
-	}
+	cut := func(text string) string { return plaintext.Shorten(text, maxText) }
 	for i, p := range all {
 		if i == maxReported-1 && len(all) > maxReported {
 			return append(short, New(MoreProblems, "", len(all)-i).WithHint("skep status"))

@@ -10,6 +10,7 @@ import (
 	"github.com/dustin/go-humanize/english"
 
 	"skep/admin/problems"
+	"skep/store/plaintext"
 )
 
 // Limits of a message.
@@ -44,12 +45,12 @@ type entry struct {
 
 func entryOf(key string, p problems.Problem) entry {
 	e := entry{
-		Key: key, What: line(p.What), Node: line(p.Node), Hint: line(p.Hint), Details: []string{}, Since: p.Since.UTC().Truncate(time.Second),
+		Key: key, What: briefLine(p.What), Node: line(p.Node), Hint: line(p.Hint), Details: []string{}, Since: p.Since.UTC().Truncate(time.Second),
 		Kind: p.Kind, Subject: p.Subject, Severity: p.Severity,
 	}
 	e = e.withData(line)
 	for _, d := range p.Details[:min(len(p.Details), 3)] {
-		e.Details = append(e.Details, line(d))
+		e.Details = append(e.Details, briefLine(d))
 	}
 	return e
 }
@@ -61,6 +62,9 @@ func (e entry) withData(clean func(string) string) entry {
 	e.Subject = problems.Subject{Type: problems.SubjectType(clean(string(e.Subject.Type))), Name: clean(e.Subject.Name), Part: clean(e.Subject.Part)}
 	return e
 }
+
+// briefLine is [line] for a problem's text, whose end may have the cause or a link.
+func briefLine(text string) string { return line(plaintext.Shorten(text, maxLine)) }
 
 // line returns text as one line of printable UTF-8, of at most maxLine bytes.
 func line(text string) string {

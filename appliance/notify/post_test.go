@@ -136,3 +136,14 @@ func TestPing_FailsIfTheBodyOfASuccessSaysThatItWasDiscarded(t *testing.T) {
 		server.Close()
 	}
 }
+
+func TestEntryOf_KeepsTheLinkAtTheEndOfALongProblem(t *testing.T) {
+	const link = "see https://ca.test/docs/rate-limits"
+	long := strings.Repeat("too many orders ", 100) + link
+	reported := problems.Shorten([]problems.Problem{{What: long}})[0]
+	for _, p := range []problems.Problem{{What: long}, reported} {
+		if got := entryOf("k", p).What; len(got) > maxLine || !strings.HasSuffix(got, link) {
+			t.Errorf("got %q", got)
+		}
+	}
+}

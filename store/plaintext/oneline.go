@@ -1,5 +1,5 @@
 // Package plaintext reads text files in the encodings that common editors use, and checks that a value has no line
-// breaks or control characters before it is written into a file.
+// breaks or control characters before it is written into a file. It also makes other programs' messages fit for display.
 package plaintext
 
 import (

@@ -25,6 +25,7 @@ import (
 	"skep/store/errkind"
 	"skep/store/httproute"
 	"skep/store/object"
+	"skep/store/plaintext"
 )
 
 // The HTTP proxy gets its certificates from an ACME authority, which is named by the URL of its directory. Some
@@ -107,7 +108,7 @@ func (a *API) bind(ctx context.Context, c api.HTTPChange) (*object.ACMEAccount, 
 	}
 	account, err := register(ctx, p)
 	if problem, ok := errors.AsType[acme.Problem](err); ok {
-		return nil, httpapi.Invalid("the CA %s refused to create an account with this key: %.400s", p.Directory, problem.Detail)
+		return nil, httpapi.Invalid("the CA %s refused to create an account with this key: %s", p.Directory, plaintext.Shorten(problem.Detail, 400))
 	} else if err != nil {
 		return nil, httpapi.Invalid("cannot create an account with the CA %s: %.400v", p.Directory, err)
 	}

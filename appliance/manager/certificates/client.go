@@ -16,12 +16,13 @@ import (
 	"github.com/mholt/acmez/v3/acme"
 
 	"skep/store/object"
+	"skep/store/plaintext"
 )
 
 const (
 	requestTimeout = 30 * time.Second
 	maxResponse    = 1 << 20
-	maxDetail      = 400 // characters of the authority's text in an error
+	maxDetail      = 400 // bytes of the authority's text in an error
 )
 
 // client speaks to the authority for one job. It keeps the last response, because package acme
@@ -103,7 +104,7 @@ func detail(err error) string {
 		text = op.Err.Error()
 	}
 	words := strings.FieldsFunc(text, func(r rune) bool { return r == ' ' || !strconv.IsPrint(r) })
-	return fmt.Sprintf("%.*s", maxDetail, strings.Join(words, " "))
+	return plaintext.Shorten(strings.Join(words, " "), maxDetail)
 }
 
 // explain turns the error of an attempt into a failure.
