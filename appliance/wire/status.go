@@ -10,6 +10,7 @@ import (
 	"skep/store/labelspec"
 	"skep/store/migration"
 	"skep/store/object"
+	"skep/store/plaintext"
 )
 
 const (
@@ -24,7 +25,8 @@ const (
 // size is its size in a frame.
 func NewTaskStatus(id string, r object.TaskReport) (t TaskStatus, size int) {
 	s := migration.LowerStatus(r)
-	s.Message, s.Err = shorten(s.Message), shorten(s.Err)
+	// The texts quote containers and registries, and Docker's client prints them to the user's terminal as they are.
+	s.Message, s.Err = shorten(plaintext.Defuse(s.Message)), shorten(plaintext.Defuse(s.Err))
 	t = TaskStatus{ID: id, Status: s}
 	size, err := t.readable()
 	if err == nil {

@@ -13,6 +13,7 @@ import (
 
 	"skep/appliance/wire"
 	"skep/store/object"
+	"skep/store/plaintext"
 )
 
 // randomText is what a program may say: letters of all lengths, and bytes.
@@ -64,7 +65,8 @@ func TestNewTaskStatus_IsReadable(t *testing.T) {
 		if want.State == swarm.TaskStateFailed && s.State != want.State {
 			t.Fatalf("seed %d: state %q", seed, s.State)
 		}
-		if utf8.ValidString(want.Err) && !strings.HasPrefix(s.Err, want.Err[:min(len(want.Err), 8)]) {
+		defused := plaintext.Defuse(want.Err)
+		if utf8.ValidString(want.Err) && !strings.HasPrefix(s.Err, defused[:min(len(defused), 8)]) {
 			t.Fatalf("seed %d: error %.40q was %.40q", seed, s.Err, want.Err)
 		}
 	}
@@ -100,5 +102,14 @@ func TestServed_TravelsInTheStatusMessage(t *testing.T) {
 	}
 	if got, err := item.Unpack(); err != nil || !reflect.DeepEqual(got, task) {
 		t.Errorf("the task is read as %+v, %v", got, err)
+	}
+}
+
+// Docker's client prints these texts as they are, and a container decides what its last log line is.
+func TestNewTaskStatus_HasNoEscapeCodes(t *testing.T) {
+	const text = "\x1b[31mpanic\x1b[0m \x1b]0;title\a\nat main"
+	told, _ := wire.NewTaskStatus("t1", object.TaskReport{TaskStatus: swarm.TaskStatus{Message: text, Err: text}})
+	if want := "panic ?]0;title?\nat main"; told.Status.Message != want || told.Status.Err != want {
+		t.Errorf("got %q and %q, want %q", told.Status.Message, told.Status.Err, want)
 	}
 }

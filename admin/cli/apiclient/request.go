@@ -9,11 +9,12 @@ import (
 	"net"
 	"net/http"
 	"net/url"
-	"regexp"
 	"strings"
 
 	"github.com/moby/moby/api/types/common"
 	"github.com/moby/moby/client"
+
+	"skep/store/plaintext"
 )
 
 // ErrNoRoute is returned if the server does not have the route: it is not a Skep
@@ -123,19 +124,10 @@ func refusalOf(resp *http.Response) error {
 	return &ServerError{resp.StatusCode, answer.Message}
 }
 
-// colours matches the sequences with which programs colour their logs.
-var colours = regexp.MustCompile(`\x1b\[[0-9;:]*[mK]`)
-
 // Printable returns text from another node without control characters, which
 // could move the cursor.
 func Printable(s string) string {
-	s = colours.ReplaceAllString(s, "")
-	return strings.Map(func(r rune) rune {
-		if r < ' ' || r >= 0x7f && r < 0xa0 {
-			return '?'
-		}
-		return r
-	}, s)
+	return strings.NewReplacer("\n", "?", "\t", "?").Replace(plaintext.Defuse(s))
 }
 
 // Query returns path with those of the pairs that have a value.

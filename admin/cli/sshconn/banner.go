@@ -5,7 +5,8 @@ import (
 	"strings"
 	"sync"
 	"time"
-	"unicode"
+
+	"skep/store/plaintext"
 )
 
 // bannerDelay is longer than a login takes that needs nothing from the user.
@@ -40,12 +41,7 @@ func (b *banner) show() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	// The server's login scripts write here too, and ssh does not defuse their control characters.
-	text := strings.Map(func(r rune) rune {
-		if unicode.IsControl(r) && r != '\n' && r != '\t' {
-			return -1
-		}
-		return r
-	}, string(b.pending))
+	text := plaintext.Defuse(strings.ReplaceAll(string(b.pending), "\r", ""))
 	b.pending = nil
 	_, _ = io.WriteString(b.out, text)
 }

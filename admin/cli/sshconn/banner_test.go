@@ -9,7 +9,7 @@ import (
 )
 
 func TestBanner_IsShownOnlyWhileALoginWaits(t *testing.T) {
-	for loginTime, want := range map[time.Duration]string{bannerDelay / 2: "", time.Minute: "[2Jvisit https://login.test/a\n"} {
+	for loginTime, want := range map[time.Duration]string{bannerDelay / 2: "", time.Minute: "?[2Jvisit https://login.test/a\n"} {
 		synctest.Test(t, func(t *testing.T) {
 			var screen strings.Builder
 			b := &banner{out: &screen}
