@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"errors"
 	"io/fs"
+	"os"
 	"runtime"
 	"strconv"
 	"sync"
@@ -43,9 +44,15 @@ const maxUsageReaders = 4
 // usageReader reads the kernel's counters into one buffer.
 type usageReader struct {
 	root    string
-	unified bool  // cgroup version 2
-	err     error // the first one for the current container
+	unified bool            // cgroup version 2
+	devices string          // the directory that has the block devices by number
+	stacked map[string]bool // caches isStacked
+	err     error           // the first one for the current container
 	buffer  [16 << 10]byte
+}
+
+func newUsageReader() *usageReader {
+	return &usageReader{root: syspaths.CgroupRoot, unified: cgroups.IsCgroup2UnifiedMode(), devices: "/sys/dev/block"}
 }
 
 // Target is a container to be measured.
@@ -96,29 +103,44 @@ func (r *usageReader) readCgroup(cgroup string, u *Usage) {
 	u.Memory -= min(inactive, u.Memory)
 }
 
-// readIO adds up the I/O on all devices. The controller is optional, so a missing file is no error.
+// readIO adds up the I/O on all disks. The controller is optional, so a missing file is no error.
 func (r *usageReader) readIO(cgroup string, u *Usage) {
 	defer func(earlier error) { r.err = earlier }(r.err)
 	if r.unified {
 		text := r.read(r.root + cgroup + "/io.stat")
-		u.Read = sumAfter(text, " rbytes=")
-		u.Written = sumAfter(text, " wbytes=")
+		u.Read = r.sumAfter(text, " rbytes=")
+		u.Written = r.sumAfter(text, " wbytes=")
 		return
 	}
 	text := r.read(r.root + "/blkio" + cgroup + "/blkio.throttle.io_service_bytes_recursive")
-	u.Read = sumAfter(text, " Read ")
-	u.Written = sumAfter(text, " Write ")
+	u.Read = r.sumAfter(text, " Read ")
+	u.Written = r.sumAfter(text, " Write ")
 }
 
-// sumAfter adds up the numbers that follow key, one per line.
-func sumAfter(text []byte, key string) (sum uint64) {
+// sumAfter adds up the numbers that follow key, in lines that start with a device's number.
+func (r *usageReader) sumAfter(text []byte, key string) (sum uint64) {
 	for line := range bytes.Lines(text) {
-		if _, rest, ok := bytes.Cut(line, []byte(key)); ok {
+		device, _, _ := bytes.Cut(line, []byte(" "))
+		if _, rest, ok := bytes.Cut(line, []byte(key)); ok && !r.isStacked(device) {
 			digits, _, _ := bytes.Cut(rest, []byte(" "))
 			sum += counterIn(digits, "")
 		}
 	}
 	return sum
+}
+
+// isStacked reports whether a device, such as one of LVM or dm-crypt, passes its I/O on to others. The kernel counts
+// that I/O again for those.
+func (r *usageReader) isStacked(device []byte) bool {
+	if stacked, ok := r.stacked[string(device)]; ok {
+		return stacked
+	}
+	below, _ := os.ReadDir(r.devices + "/" + string(device) + "/slaves") // an unknown device counts
+	if r.stacked == nil {
+		r.stacked = map[string]bool{}
+	}
+	r.stacked[string(device)] = len(below) > 0
+	return len(below) > 0
 }
 
 // read returns a file's content, which is valid until the next call. os.ReadFile would
@@ -162,7 +184,7 @@ func sumOfDevices(devices map[string]container.NetworkStats) *container.NetworkS
 
 // Final reads the CPU time and the I/O of a container that has exited, while its cgroup still exists.
 func Final(t Target) Usage {
-	r := &usageReader{root: syspaths.CgroupRoot, unified: cgroups.IsCgroup2UnifiedMode()}
+	r := newUsageReader()
 	u := t.Known
 	r.readCgroup(t.Cgroup, &u)
 	r.readIO(t.Cgroup, &u)
@@ -179,7 +201,7 @@ func Measure(n int, target func(i int) Target) ([]Usage, error) {
 	var wg sync.WaitGroup
 	for first := range readers {
 		wg.Go(func() {
-			r := &usageReader{root: syspaths.CgroupRoot, unified: cgroups.IsCgroup2UnifiedMode()}
+			r := newUsageReader()
 			for i := first; i < n; i += readers {
 				out[i], errs[i] = r.usage(target(i))
 			}
