@@ -210,7 +210,10 @@ func (n *node) open(ctx context.Context, steps []step) error {
 
 // lockedLoops returns the loops that always run, even while the node is locked.
 func (n *node) lockedLoops() []parts.Loop {
-	return []parts.Loop{parts.NewLoop("admin API", n.serve), parts.NewLoop("system", n.machine.RunOSImageParts), parts.NewLoop("node file", n.machine.File.Run), parts.NewLoop("disks", n.diagnosis.WatchDisks)}
+	return []parts.Loop{
+		parts.NewLoop("admin API", n.serve), parts.NewLoop("system", n.machine.RunOSImageParts), parts.NewLoop("node file", n.machine.File.Run),
+		parts.NewLoop("disks", n.diagnosis.WatchDisks), parts.NewLoop("metadata", n.machine.Metadata.Run),
+	}
 }
 
 // loops returns those that run only once the node is unlocked and fully open.

@@ -33,6 +33,16 @@ func (c Cloud) Guard(on bool) error {
 	return nil
 }
 
+// IsGuarded reports whether the rules of [Cloud.Guard] exist.
+func IsGuarded() (bool, error) {
+	conn, err := nft.Open()
+	if err != nil {
+		return false, err
+	}
+	table, _, err := conn.Read(nft.Inet, guardTable)
+	return len(table.Chains) > 0 && len(table.Chains[0].Rules) > 0, errors.Join(err, conn.Close())
+}
+
 func (c Cloud) guard(conn *nft.Conn, on bool) error {
 	if !on {
 		return conn.Delete(nft.Inet, guardTable)

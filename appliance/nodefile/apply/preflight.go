@@ -73,7 +73,7 @@ func (m Preflight) bridge(from, to netip.Prefix) error {
 // ImageKeys returns the keys of c that only the OS image has, with their values.
 func ImageKeys(c *config.Config) map[string]any {
 	all := map[string]any{
-		"network": c.Network, "disks": c.Disks, "encryption": c.Encryption, "unlock": c.Unlock, "install": c.Install, "metadata": c.Metadata,
+		"network": c.Network, "disks": c.Disks, "encryption": c.Encryption, "unlock": c.Unlock, "install": c.Install,
 	}
 	for key, value := range all {
 		if reflect.ValueOf(value).IsZero() {

@@ -38,6 +38,7 @@ func TestCheck(t *testing.T) {
 		{to: "encryption: tpm", want: "encryption: supported only on Skep's OS image"},
 		{to: "encryption: tpm", image: true},
 		{to: "network: {ntp: [a]}", want: "network: supported only on Skep's OS image"},
+		{to: "metadata: {containers: true}"},
 		{from: "network: {ntp: [a]}", to: "network: {ntp: [a]}"},
 		{to: cards("{match: {mac: '52:54:00:00:00:0A'}, dhcp: true}"), image: true},
 		{to: cards("{match: {name: eth9}, dhcp: true}"), image: true, want: "no network interface eth9; it has eth0 (52:54:00:00:00:0a)"},

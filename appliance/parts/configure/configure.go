@@ -110,6 +110,7 @@ func (cf *Configurer) Configure(ctx context.Context, c *config.Config) error {
 	failed := []error{
 		cf.front.SetCertificates(ctx, c.Admin, cf.machine.Hosts(), cf.machine.OwnCertificate),
 		hostos.Configure(ctx, c),
+		cf.machine.Metadata.Set(!c.Metadata.Containers),
 		modules.Load(c.Modules...),
 	}
 	sysctlsErr := cf.setSysctls(c.Sysctls)

@@ -7,9 +7,11 @@ import (
 	"os"
 
 	"skep/admin/config"
+	"skep/appliance/boot/seed"
 	"skep/appliance/datadir"
 	"skep/appliance/hostos"
 	"skep/appliance/membership"
+	"skep/appliance/metadata"
 	"skep/appliance/nextboot"
 	"skep/appliance/nodefile"
 	"skep/appliance/parts"
@@ -36,7 +38,8 @@ type Machine struct {
 	Host     *status.Host
 	Links    Links
 	NextBoot *nextboot.Checker
-	System   *hostos.System // nil unless the machine runs the OS image
+	System   *hostos.System  // nil unless the machine runs the OS image
+	Metadata *metadata.Guard // nil unless cloud-init has set up Skep
 	Shutdown hostos.Shutdown
 	Disks    status.Disks
 	// Room deletes spare data from a disk that fills up, and growth foresees when that will not be enough.
@@ -54,6 +57,7 @@ type Build struct {
 // New returns a machine of which nothing is open yet.
 func New(cfg *config.Config, build Build, logger *slog.Logger) *Machine {
 	m := &Machine{Build: build, Config: cfg, Room: room.NewOwner(logger.With("part", "room")), Logger: logger}
+	m.Metadata = metadata.New(os.DirFS("/var/lib/cloud/instance"), seed.Cloud{Platform: seed.Detect(os.DirFS("/sys/class/dmi/id"))}, logger)
 	m.Flaws = nodefile.Flaws{Unused: func() string { return m.File.Problem() }, Logger: logger}
 	m.Links.logger = logger
 	return m
