@@ -10,6 +10,9 @@ import (
 // PortsPath replies with [Ports]: on a manager those of all nodes, and else the node's own.
 const PortsPath = "/skep/ports"
 
+// OwnerProxy is the owner of the ports at which the proxy serves sites.
+const OwnerProxy = "Skep (HTTP proxy)"
+
 // Ports lists what answers at the addresses by which nodes face the internet.
 type Ports struct {
 	// Open has the ports that somebody may reach.

@@ -80,6 +80,11 @@ func (o credentialsOptions) invite(ctx context.Context, docker command.Cli) erro
 	if len(given) == 0 {
 		addresses = defaultAddresses(ctx, docker, nodes)
 	}
+	var ports api.Ports
+	_ = apiclient.Get(ctx, docker.Client(), api.PortsPath, &ports) // without the list, no address counts as blocked
+	if err := checkAdmitted(ports, addresses); err != nil {
+		return err
+	}
 	c := credentialsFor(addresses)
 	c.fields = connect.WithPinsOf(docker.ContextStore(), docker.CurrentContext(), c.fields)
 	c.tls = dockercontext.TLSData{CA: []byte(strings.Join(nodes.serverCerts, ""))}
@@ -113,20 +118,6 @@ func defaultAddresses(ctx context.Context, docker command.Cli, nodes prepared) [
 		}
 	}
 	return config.Union(first, slices.Concat(nodes.addresses, nodes.public)...)
-}
-
-// admitsOutsiders reports whether p is the TCP port at host:port, and may be reached from a public address.
-func admitsOutsiders(p api.Port, at string) bool {
-	to, _ := netip.ParseAddrPort(at) // an invalid address matches nothing
-	hasPort := p.Protocol == "tcp" && p.Port <= to.Port() && to.Port() <= max(p.Port, p.Last)
-	if !hasPort || !slices.Contains(p.Addresses, to.Addr().String()) {
-		return false
-	}
-	return p.Reach == api.ReachAnyone || p.Reach == api.ReachUnknown || slices.ContainsFunc(p.From, func(subnet string) bool {
-		host, _, _ := strings.Cut(subnet, "/")
-		from, _ := netip.ParseAddr(host)
-		return tunnel.IsPublic(from)
-	})
 }
 
 // mayBePublic reports whether host:port has a public address or a DNS name.

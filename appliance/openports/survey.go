@@ -176,7 +176,7 @@ func ofSocket(s link.Socket, h holder, swarm dataplane.Ports) listener {
 	case relayed != "":
 		l.owner, l.published = "service "+relayed, true
 	case proxied:
-		l.owner, l.published = "Skep (HTTP proxy)", true
+		l.owner, l.published = api.OwnerProxy, true
 	case h.skep:
 		l.owner = unnamedOfSkep + map[uint16]string{2376: " (remote access)", 2377: " (managers)", 7946: " (failure detection)"}[port.Number]
 	default:

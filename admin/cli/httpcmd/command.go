@@ -107,9 +107,11 @@ func enable(cmd *cobra.Command, docker command.Cli, change api.HTTPChange) error
 	if err = postChange(cmd.Context(), docker, change, &status); err != nil {
 		return err
 	}
-	_, err = fmt.Fprintf(docker.Out(), "%s\nCertificates come from %s, whose terms you accept.\n"+
+	var ports api.Ports
+	_ = apiclient.Get(cmd.Context(), docker.Client(), api.PortsPath, &ports) // the proxy is enabled, with or without the list
+	_, err = fmt.Fprintf(docker.Out(), "%s\n%sCertificates come from %s, whose terms you accept.\n"+
 		"The published ports of services are now also reachable over IPv6, unless a service has the label skep.ingress.ipv6=false.\n%s",
-		whereItRuns(status.Nodes), apiclient.Printable(status.Settings.Directory), optionsInUse(&status.Settings))
+		whereItRuns(status.Nodes), whereItIsBlocked(ports.Closed), apiclient.Printable(status.Settings.Directory), optionsInUse(&status.Settings))
 	return err
 }
 
@@ -151,6 +153,22 @@ func whereItRuns(nodes []api.HTTPNode) string {
 		lines = append(lines, whoHasPorts(serving))
 	}
 	return strings.Join(lines, "\n")
+}
+
+// whereItIsBlocked returns a line for each of the proxy's ports that a node's own firewall blocks. That is no error, because
+// visitors may come through a private network or a tunnel.
+func whereItIsBlocked(closed []api.Port) (lines string) {
+	for _, p := range closed {
+		if p.Owner != api.OwnerProxy {
+			continue
+		}
+		line := fmt.Sprintf("WARNING: the firewall of %s blocks port %s, so no visitor from the internet gets through.", strings.Join(p.Nodes, ", "), p.Name())
+		if p.Hint != "" {
+			line += " To open it, run there: " + p.Hint
+		}
+		lines += apiclient.Printable(line) + "\n"
+	}
+	return lines
 }
 
 func whoHasPorts(nodes []api.HTTPNode) string {

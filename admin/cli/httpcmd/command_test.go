@@ -20,3 +20,13 @@ func TestWhereItRuns_ClaimsNoPortThatIsTaken(t *testing.T) {
 		t.Errorf("got %q", got)
 	}
 }
+
+func TestWhereItIsBlocked_NamesTheCommandForTheProxysPorts(t *testing.T) {
+	got := whereItIsBlocked([]api.Port{
+		{Port: 443, Protocol: "tcp", Owner: api.OwnerProxy, Nodes: []string{"m1"}, Hint: "ufw allow 443/tcp"},
+		{Port: 5432, Protocol: "tcp", Owner: "service db", Nodes: []string{"m1"}},
+	})
+	if !strings.Contains(got, "m1 blocks port 443/tcp") || !strings.HasSuffix(got, "ufw allow 443/tcp\n") {
+		t.Errorf("got %q", got)
+	}
+}

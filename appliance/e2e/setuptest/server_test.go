@@ -240,7 +240,7 @@ func TestServer_WorkersBehindNATAndUfwAreAddedOneByOneAndPromoted(t *testing.T) 
 		r.run("ssh root@" + name + " 'ufw allow ssh; ufw --force enable'; skep node add --name prod --open-firewall ssh://root@" + name)
 	}
 	r.run("ssh root@s2 ufw status", `10\.0\.0\.14`)
-	r.run("skep credentials add bob --role admin; for s in s1 s3; do ssh root@$s ufw allow 2376/tcp; done")
+	r.run("for s in s1 s3; do ssh root@$s ufw allow 2376/tcp; done; skep credentials add bob --role admin")
 	out := r.run("skep node add --manager ssh://root@s2 ssh://root@s3", "3 managers", "the firewall of s2 blocks it")
 	if strings.Contains(out, "the firewall of s3") {
 		t.Error("a warning names a firewall that admits the users")

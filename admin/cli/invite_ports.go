@@ -1,0 +1,50 @@
+package cli
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"skep/admin/api"
+	"skep/admin/cli/apiclient"
+	"skep/store/tunnel"
+)
+
+// checkAdmitted returns an error if the machines' own firewalls block all addresses of a new context.
+func checkAdmitted(ports api.Ports, addresses []string) error {
+	var to netip.AddrPort
+	for _, at := range addresses {
+		to, _ = netip.ParseAddrPort(at) // a DNS name matches nothing
+		// The list covers only the addresses that face the internet. One that it does not mention may be open.
+		isListed := slices.ContainsFunc(slices.Concat(ports.Open, ports.Closed), func(p api.Port) bool { return isAt(p, to.Addr()) })
+		isOpen := slices.ContainsFunc(ports.Open, func(p api.Port) bool { return isTCPPort(p, to) })
+		if !isListed || isOpen {
+			return nil
+		}
+	}
+	if !to.IsValid() {
+		return nil
+	}
+	return fmt.Errorf("nobody could use the context, because the managers' firewalls block %s: open that port, as with 'ufw allow %d/tcp', "+
+		"or name another address with --host. Then run this command again", apiclient.Printable(strings.Join(addresses, " and ")), to.Port())
+}
+
+func isAt(p api.Port, address netip.Addr) bool { return slices.Contains(p.Addresses, address.String()) }
+
+func isTCPPort(p api.Port, to netip.AddrPort) bool {
+	return p.Protocol == "tcp" && p.Port <= to.Port() && to.Port() <= max(p.Port, p.Last) && isAt(p, to.Addr())
+}
+
+// admitsOutsiders reports whether p is the TCP port at host:port, and may be reached from a public address.
+func admitsOutsiders(p api.Port, at string) bool {
+	to, _ := netip.ParseAddrPort(at) // an invalid address matches nothing
+	if !isTCPPort(p, to) {
+		return false
+	}
+	return p.Reach == api.ReachAnyone || p.Reach == api.ReachUnknown || slices.ContainsFunc(p.From, func(subnet string) bool {
+		host, _, _ := strings.Cut(subnet, "/")
+		from, _ := netip.ParseAddr(host)
+		return tunnel.IsPublic(from)
+	})
+}
