@@ -44,7 +44,7 @@ type applier struct {
 	guarded *attach.Overlays
 }
 
-// Flushed tells that the machine's packet filter may have lost the table of the routing mesh.
+// Flushed tells that another program may have removed the routing mesh's table, or its port on the bridge.
 func (ap *applier) Flushed() { pace.Signal(ap.flushed) }
 
 // Run applies the managers' view until ctx ends. It logs errors and tries again.

@@ -8,11 +8,13 @@ import (
 	"net/netip"
 	"os"
 	"slices"
+	"sync"
 	"time"
 
 	"skep/net/endpoint"
 	"skep/net/link"
 	"skep/net/nft"
+	"skep/store/pace"
 )
 
 // recover restores the attachments of the records and removes everything else.
@@ -126,6 +128,35 @@ func (a *Attach) Run(ctx context.Context) error {
 			if err := a.Repair(ctx); err != nil && ctx.Err() == nil {
 				a.log.WarnContext(ctx, "could not repair the networks", "err", err)
 			}
+		}
+	}
+}
+
+// WatchPorts repairs the bridges as soon as another program takes a port out, and then calls repaired, because the
+// routing mesh has a port too. A network manager does that to each new container. WatchPorts returns when ctx ends.
+func (a *Attach) WatchPorts(ctx context.Context, repaired func()) error {
+	// The pause lets a new container get its record, and limits a fight with the other program.
+	const settle = 250 * time.Millisecond
+	lost := make(chan struct{}, 1)
+	var watcher sync.WaitGroup
+	defer watcher.Wait()
+	watcher.Go(func() {
+		err := a.link.WatchPorts(ctx, string(a.scope), func() { pace.Signal(lost) })
+		if ctx.Err() == nil { // the periodic repair remains, so the node goes on
+			a.log.WarnContext(ctx, "stopped watching the ports of the bridges", "err", err)
+		}
+	})
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-lost:
+		}
+		if pace.Pause(ctx, settle) == nil {
+			if err := a.repairBridges(ctx); err != nil {
+				a.log.WarnContext(ctx, "could not repair the networks", "err", err)
+			}
+			repaired()
 		}
 	}
 }

@@ -3,6 +3,7 @@
 package attach_test
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -27,6 +28,7 @@ import (
 	"skep/net/link/linktest"
 	"skep/net/nft"
 	"skep/store/needs"
+	"skep/store/pace"
 )
 
 func TestRestart_TrafficContinues(t *testing.T) {
@@ -219,6 +221,25 @@ func TestRepair_KeepsARestoredPortIsolated(t *testing.T) {
 		t.Errorf("the port has the flags %q: %v", flags.String(), err)
 	}
 	mustGet(t, here{}, "tcp", at(web.addr(t), 80), "web")
+}
+
+func TestWatchPorts_RestoresAPortWithoutThePeriodicRepair(t *testing.T) {
+	n := newNode(t, "bbbbbb")
+	web := n.connect(t, "web")
+	ctx, cancel := context.WithCancel(t.Context())
+	repaired := make(chan struct{}, 1)
+	var watcher sync.WaitGroup
+	defer watcher.Wait()
+	defer cancel()
+	watcher.Go(func() { _ = n.WatchPorts(ctx, func() { pace.Signal(repaired) }) }) // it has no error
+	<-repaired                                                                     // the watch has started
+	if err := netlink.LinkSetNoMaster(mustLink(t, web.Interface)); err != nil {
+		t.Fatal(err)
+	}
+	<-repaired
+	if port := mustLink(t, web.Interface).Attrs(); port.MasterIndex != mustLink(t, "skbbbbbb").Attrs().Index {
+		t.Errorf("the port's master is %d", port.MasterIndex)
+	}
 }
 
 func mustLink(t *testing.T, name string) netlink.Link {

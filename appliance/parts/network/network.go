@@ -81,6 +81,7 @@ func (p *Network) Loops() []parts.Loop {
 		parts.NewLoop("data plane", p.Plane.Run), // the swarm's networks
 		// Restores the nftables rules if another program deletes them.
 		parts.NewLoop("packet filter", func(ctx context.Context) error { return p.Own.WatchFlushes(ctx, p.Plane.Flushed) }),
+		parts.NewLoop("bridge ports", func(ctx context.Context) error { return p.Own.WatchPorts(ctx, p.Plane.Flushed) }),
 		parts.NewLoop("tunnel", p.Tunnel.Run), // WireGuard
 		parts.NewLoop("floating addresses", p.Floating.Run),
 		// Finds the nodes whose tasks cannot be reached from here.
