@@ -13,7 +13,7 @@ func (m *machine) opening(l listener, p firewall.Packet) string {
 	case m.rules.Ufw:
 		return ufwOpening(l)
 	case !m.rules.Firewalld:
-		return ""
+		return m.iptablesOpening(l, p)
 	case !l.target.IsValid():
 		return fmt.Sprintf("firewall-cmd --permanent --add-port=%d/%s && firewall-cmd --reload", l.at.Port(), l.protocol())
 	}
@@ -25,6 +25,23 @@ func (m *machine) opening(l listener, p firewall.Packet) string {
 		family = "ipv6"
 	}
 	return fmt.Sprintf("firewall-cmd --permanent --direct --add-rule %s filter FORWARD 0 %s && firewall-cmd --reload", family, acceptTranslated(l))
+}
+
+// iptablesOpening returns "" unless plain rules of iptables block the packet. Each distribution has its own way to
+// keep such rules through a boot.
+func (m *machine) iptablesOpening(l listener, p firewall.Packet) string {
+	chain, rule := "INPUT", fmt.Sprintf("-p %s --dport %d -j ACCEPT", l.protocol(), l.at.Port())
+	if l.target.IsValid() {
+		chain, rule = "FORWARD", acceptTranslated(l)
+	}
+	if verdict, _ := m.rules.Only("filter", chain).Admits(p); verdict != firewall.Blocked {
+		return ""
+	}
+	program := "iptables"
+	if l.at.Addr().Is6() {
+		program = "ip6tables"
+	}
+	return fmt.Sprintf("%s -I %s %s  # then save the rules, as with 'netfilter-persistent save'", program, chain, rule)
 }
 
 func ufwOpening(l listener) string {
