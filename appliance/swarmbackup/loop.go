@@ -46,12 +46,14 @@ type term struct {
 	store store.Proposer
 	// saved has, for each target, the volumes that had a home in the last backup of this term.
 	saved map[string]map[string]bool
+	// savedAccess has, for each target, the credentials that its last backup accepts.
+	savedAccess map[string]access
 }
 
 // Run keeps the records and makes the backups until ctx ends. It fails for no other reason, so
 // that trouble with backups does not end the leadership.
 func (s Saver) Run(ctx context.Context, p store.Proposer) error {
-	t := term{Saver: s, store: p, saved: map[string]map[string]bool{}}
+	t := term{Saver: s, store: p, saved: map[string]map[string]bool{}, savedAccess: map[string]access{}}
 	for ctx.Err() == nil {
 		snap := p.Snapshot()
 		next, err := t.step(ctx, snap)
@@ -72,7 +74,7 @@ func raced(err error) bool {
 // wait returns at the time next, or when an object has changed after index on which the decisions depend.
 func (t term) wait(ctx context.Context, index uint64, next time.Time) {
 	matters := func(k store.Key) bool {
-		return k.Kind == object.KindVolume || k.Kind == object.KindStateBackup || k.Kind == object.KindSecret
+		return k.Kind == object.KindVolume || k.Kind == object.KindStateBackup || k.Kind == object.KindSecret || k.Kind == object.KindCluster
 	}
 	for next.IsZero() || time.Now().Before(next) {
 		ch := t.store.Since(index)
@@ -91,7 +93,7 @@ func (t term) step(ctx context.Context, snap *store.Snapshot) (next time.Time, e
 	}
 	var first *object.StateBackup
 	for b := range snap.StateBackups.All() {
-		if due := volumes.SwarmBackupDue(snap, b, t.saved[b.ID], now); !due.IsZero() && (first == nil || due.Before(next)) {
+		if due := t.due(snap, b, now); !due.IsZero() && (first == nil || due.Before(next)) {
 			first, next = b, due
 		}
 	}
@@ -101,6 +103,7 @@ func (t term) step(ctx context.Context, snap *store.Snapshot) (next time.Time, e
 	made, err := t.save(ctx, snap, first, now)
 	if made != nil {
 		t.saved[first.ID] = volumes.Homed(snap, first.ID)
+		t.savedAccess[first.ID] = accessOf(snap)
 		t.Logger.InfoContext(ctx, "backed up the swarm state", "target", first.ID, "snapshot", made.ID)
 	}
 	return now, t.record(ctx, first, made, err)

@@ -81,6 +81,24 @@ func TestSaver_FollowsVolumesAndTheSchedule(t *testing.T) {
 		expect("some minutes after it", 5*time.Minute, 3, "")
 		expect("before the schedule", 3*time.Hour, 3, "")
 		expect("after the schedule", time.Hour, 4, "")
+		changeCluster := func(change func(*object.Cluster)) {
+			s.Write(t, func(tx *store.Tx) {
+				c := object.Copy(tx.Base().Cluster())
+				change(c)
+				tx.Update(c)
+			})
+		}
+		changeCluster(func(c *object.Cluster) { c.Spec.Name = "other" })
+		expect("after another change of the swarm", time.Minute, 4, "")
+		for i, change := range []func(*object.Cluster){
+			func(c *object.Cluster) { c.Revoked = map[string]int64{"bob": time.Now().Add(time.Hour).UnixNano()} },
+			func(c *object.Cluster) { c.JoinTokens.Manager = "new" },
+			func(c *object.Cluster) { c.RootCA.Cert = []byte("new") },
+		} {
+			changeCluster(change)
+			expect("at once after a revocation or rotation", time.Second, int64(5+i), "")
+			expect("and only once", time.Minute, int64(5+i), "")
+		}
 		s.Write(t, func(tx *store.Tx) {
 			b, _ := tx.Base().StateBackups.Get("offsite")
 			b = object.Copy(b)
@@ -88,7 +106,7 @@ func TestSaver_FollowsVolumesAndTheSchedule(t *testing.T) {
 			tx.Update(b)
 		})
 		changeVolume(backedUp)
-		expect("when it is off", 48*time.Hour, 4, "")
+		expect("when it is off", 48*time.Hour, 7, "")
 
 		changeVolume(func(v *object.Volume) { v.Target = "" })
 		synctest.Wait()
@@ -96,7 +114,7 @@ func TestSaver_FollowsVolumesAndTheSchedule(t *testing.T) {
 			t.Errorf("%d records are left", n)
 		}
 		file, passphrase, err := Targets{}.Fetch(t.Context(), target, "")
-		if err != nil || string(file) != "4 "+string(passphrase) || string(passphrase) != restictest.Password {
+		if err != nil || string(file) != "7 "+string(passphrase) || string(passphrase) != restictest.Password {
 			t.Errorf("fetched %q, %v", file, err)
 		}
 	})
