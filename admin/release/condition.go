@@ -8,6 +8,7 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
+	"skep/store/labelspec"
 	"skep/store/object"
 	"skep/store/object/ready"
 	"skep/store/rollout"
@@ -317,7 +318,7 @@ func (s State) statusFromTasks(live *swarm.Service, t taskGroups, mustListen boo
 	case t.hasWorked && !hasOldTasks && len(crashed) == 0: // it never stays up
 		return serviceStatus{state: "restarts after each run"}
 	case isStarting || unfinished:
-		return serviceStatus{condition: starting, state: count + awaited(t.pending, len(readiness[ready.Unproven]) > 0, jobRunning)}
+		return serviceStatus{condition: starting, state: count + awaited(&live.Spec, t.pending, len(readiness[ready.Unproven]) > 0, jobRunning)}
 	case len(current) == 0 && len(t.completed) > 0:
 		return serviceStatus{state: "completed", completed: true}
 	}
@@ -325,7 +326,7 @@ func (s State) statusFromTasks(live *swarm.Service, t taskGroups, mustListen boo
 }
 
 // awaited returns what a starting service is doing, as the end of its state.
-func awaited(pending []Task, isUnproven, isRunningJob bool) string {
+func awaited(spec *swarm.ServiceSpec, pending []Task, isUnproven, isRunningJob bool) string {
 	isIn := func(state swarm.TaskState) bool {
 		return slices.ContainsFunc(pending, func(t Task) bool { return t.Status.State == state })
 	}
@@ -334,6 +335,8 @@ func awaited(pending []Task, isUnproven, isRunningJob bool) string {
 		return ", waiting for the job to finish"
 	case isIn(swarm.TaskStatePreparing):
 		return ", waiting for its image and volumes"
+	case isIn(swarm.TaskStateStarting) && spec.TaskTemplate.ContainerSpec.Labels[labelspec.PostStart] != "":
+		return ", waiting for its post_start hooks, its ports or its health check"
 	case isIn(swarm.TaskStateStarting):
 		return ", waiting for its ports or its health check"
 	case isUnproven:

@@ -3,9 +3,11 @@ package tasks
 import (
 	"context"
 	"errors"
+	"fmt"
 
 	"skep/store/labelspec"
 	"skep/store/object"
+	"skep/store/object/ready"
 )
 
 // hooksOf returns the hooks in a label of a revision, if a manager has checked them.
@@ -17,12 +19,14 @@ func hooksOf(rev *object.Revision, label string) []labelspec.Hook {
 	return hooks
 }
 
-// postStart runs the hooks that the container's last start still lacks. If one fails, so does the task.
+// postStart runs the hooks that the container's last start still lacks. If one fails or never ends, the task fails.
 func (c *Controller) postStart(ctx context.Context) error {
 	if !c.a.Revision.Hooks {
 		return nil
 	}
-	err := c.x.PostStart(ctx, c.name)
+	limited, cancel := context.WithTimeoutCause(ctx, ready.DefaultLimit, fmt.Errorf("it has not ended within %.0f minutes", ready.DefaultLimit.Minutes()))
+	defer cancel()
+	err := c.x.PostStart(limited, c.name)
 	if err == nil || ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
