@@ -83,7 +83,8 @@ const errorLimit = time.Minute
 // limit returns how long the service may be in the condition notServing.
 func (s serviceStatus) limit(step *object.ReleaseStep) time.Duration {
 	limit := ready.Limit(step.Spec)
-	if (s.response == object.RespondsWithError || s.hasBackend) && limit == ready.DefaultLimit {
+	isUnexplained := s.response == object.RespondsWithError || s.response.IsError() && s.hasBackend
+	if isUnexplained && limit == ready.DefaultLimit {
 		return errorLimit
 	}
 	return limit

@@ -30,7 +30,7 @@ func (a *API) undo(ctx context.Context, s store.Proposer, r *object.Release) err
 		return keepFailed(ctx, s, r, "It stays in place, because no earlier release has worked")
 	}
 	if why := whyStays(r, target, snap.History(r.Stack)); why != "" {
-		return keepFailed(ctx, s, r, fmt.Sprintf("It is not rolled back, because %s. To return to release %d, run 'skep stack rollback %s'", why, target.Number, r.Stack))
+		return keepFailed(ctx, s, r, "It is not rolled back, because "+why)
 	}
 	upgraded := a.upgradedDataStores(ctx, snap, r, release.Whole(target, snap.History(r.Stack)))
 	// The other services could not work without it.
