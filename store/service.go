@@ -5,11 +5,13 @@ import (
 	"fmt"
 	"iter"
 	"maps"
+	"slices"
 	"time"
 
 	"github.com/moby/moby/api/types/registry"
 	"github.com/moby/moby/api/types/swarm"
 
+	"skep/store/datastore"
 	"skep/store/httpspec"
 	"skep/store/ident"
 	"skep/store/labelspec"
@@ -24,6 +26,7 @@ func CreateService(tx *Tx, spec swarm.ServiceSpec, auth *registry.AuthConfig) *o
 	s.ID = ident.NewID()
 	s.Spec = object.Copy(spec)
 	s.Auth = auth
+	s.Private = s.Private.After(new(swarm.ServiceSpec), &spec)
 	startJob(s, time.Now())
 	tx.Create(s)
 	tx.Create(revisionOf(s))
@@ -38,6 +41,7 @@ func UpdateService(tx *Tx, old *object.Service, spec swarm.ServiceSpec, auth *re
 	s.Options = old.Options && maps.Equal(object.OptionLabels(&old.Spec), object.OptionLabels(&spec))
 	s.Devices, s.Hooks = old.Devices && s.Options, old.Hooks && s.Options
 	s.Spec = object.Copy(spec)
+	s.Private = old.Private.After(&old.Spec, &spec)
 	if auth != nil {
 		s.Auth = auth
 	}
@@ -57,7 +61,7 @@ func UpdateService(tx *Tx, old *object.Service, spec swarm.ServiceSpec, auth *re
 		s.PreviousSpec = &old.Clone().(*object.Service).Spec
 		s.PreviousAuth, s.PreviousRestricted = old.Auth, old.Restricted
 		s.PreviousOptions, s.PreviousDevices, s.PreviousHooks = old.Options, old.Devices, old.Hooks
-		s.PreviousOrder = old.Order
+		s.PreviousOrder, s.PreviousPrivate = old.Order, old.Private
 	}
 	put(tx, old, s, time.Now())
 	return s
@@ -86,8 +90,9 @@ func RollbackService(tx *Tx, old *object.Service, automatic bool, message string
 	s.Devices, s.PreviousDevices = old.PreviousDevices, old.Devices && !automatic
 	s.Hooks, s.PreviousHooks = old.PreviousHooks, old.Hooks && !automatic
 	s.Order, s.PreviousOrder = old.RolledBackOrder(), nil
+	s.Private, s.PreviousPrivate = old.PreviousPrivate, nil
 	if !automatic {
-		s.PreviousOrder = old.Order
+		s.PreviousOrder, s.PreviousPrivate = old.Order, old.Private
 		s.PreviousSpec = &old.Clone().(*object.Service).Spec
 		s.PreviousAuth, s.PreviousRestricted = old.Auth, old.Restricted
 	}
@@ -203,9 +208,21 @@ func revisionOf(s *object.Service) *object.Revision {
 		Hooks:      s.Hooks,
 		Bound:      bound,
 		Checks:     checksOf(routes),
+		Private:    privateOnHost(s),
 
 		MountsImages: len(object.MountedImages(&s.Spec.TaskTemplate)) > 0,
 	}
+}
+
+// privateOnHost returns the private ports of a service that its tasks' nodes publish.
+func privateOnHost(s *object.Service) (private datastore.Private) {
+	for _, port := range s.Private {
+		isOnHost := func(p swarm.PortConfig) bool { return !object.InMesh(p) && p.TargetPort == uint32(port) }
+		if slices.ContainsFunc(object.PortsOf(s.Spec.EndpointSpec), isOnHost) {
+			private = append(private, port)
+		}
+	}
+	return private
 }
 
 func sameRevision(a, b *object.Service) bool {

@@ -21,15 +21,18 @@ type Ports struct {
 	Closed []Port `json:",omitempty"`
 	// Caveats say what the list cannot know.
 	Caveats []string `json:",omitempty"`
+	// Notes name the ports of data stores that an upgrade has left open. They are not problems.
+	Notes []string `json:",omitempty"`
 }
 
-// Reach says whom a machine lets through to a port: anyone, some, nodes, nobody or unknown.
+// Reach says whom a machine lets through to a port: anyone, some, private, nodes, nobody or unknown.
 type Reach string
 
 // The values of [Reach].
 const (
 	ReachAnyone  Reach = "anyone"
 	ReachSome    Reach = "some"
+	ReachPrivate Reach = "private"
 	ReachNodes   Reach = "nodes"
 	ReachNobody  Reach = "nobody"
 	ReachUnknown Reach = "unknown"

@@ -68,6 +68,9 @@ func (v view) notes() []string {
 			out = append(out, fmt.Sprintf("service %s is not reachable on %s", s.Spec.Name, unserved))
 		}
 	}
+	for _, note := range v.ports.Notes {
+		out = append(out, oneLine(note))
+	}
 	for _, p := range v.unprotected {
 		sentences := append([]string{p.What}, p.Details...)
 		out = append(out, oneLine(strings.Join(sentences, "; ")+" -> "+renamed(p.Hint)))

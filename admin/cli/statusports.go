@@ -65,6 +65,8 @@ func openTo(p api.Port) string {
 	switch p.Reach {
 	case api.ReachSome:
 		return "only " + firstFew(p.From, maxInCell)
+	case api.ReachPrivate:
+		return "only private addresses"
 	case api.ReachNodes:
 		return "only nodes"
 	case api.ReachUnknown:

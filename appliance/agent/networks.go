@@ -135,7 +135,7 @@ type networksContent struct {
 // restoreNetworks passes the networks of the file to the data plane: tasks that still run
 // use them.
 func (a *Agent) restoreNetworks(ctx context.Context) {
-	v, err := a.loadNetworks()
+	v, err := a.loadNetworks(ctx)
 	if err != nil {
 		a.cfg.Logger.ErrorContext(ctx, "could not read the stored networks; waiting for the managers to send them again", "err", err, "kept", moveAside(a.cfg.NetworksFile))
 	}
@@ -150,7 +150,7 @@ func (a *Agent) restoreNetworks(ctx context.Context) {
 	}
 }
 
-func (a *Agent) loadNetworks() (v *wire.NetworkView, err error) {
+func (a *Agent) loadNetworks(ctx context.Context) (v *wire.NetworkView, err error) {
 	a.networks.fileMu.Lock() // Reseal ends later, and until then the file's key is kept
 	defer a.networks.fileMu.Unlock()
 	if a.cfg.NetworksFile == "" {
@@ -168,6 +168,7 @@ func (a *Agent) loadNetworks() (v *wire.NetworkView, err error) {
 	}
 	if v != nil {
 		v.Port, v.Stored = c.Port, true
+		a.loadNewFacts(ctx, v)
 	}
 	return v, nil
 }
@@ -209,6 +210,9 @@ func (a *Agent) saveNetworks() error {
 	}
 	if err := durable.ReplaceFile(a.cfg.NetworksFile, a.cfg.Sealer.Seal(networksDomain, plain), 0o600); err != nil {
 		return fmt.Errorf("write networks file: %w", err)
+	}
+	if err := a.saveNewFacts(v); err != nil {
+		return fmt.Errorf("write second networks file: %w", err)
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()

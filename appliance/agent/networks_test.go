@@ -15,6 +15,7 @@ import (
 
 	"skep/appliance/agent"
 	"skep/appliance/wire"
+	"skep/store/labelspec"
 )
 
 // views is a data plane that notes what it gets.
@@ -140,7 +141,10 @@ func TestAgent_KeepsItsNetworksForAStartWithoutManagers(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		m.send(c, networks(8, "t1", "t2")) // soon after
+		next := networks(8, "t1", "t2")
+		private := &wire.Private{Service: "db", Ports: []labelspec.Binding{{Port: 5432}}}
+		next.Networks.Items = append(next.Networks.Items, wire.NetworkItem{Edge: &wire.EdgeFact{ID: "db/private", Private: private}})
+		m.send(c, next) // soon after
 		want := v.last()
 		if second, err := os.ReadFile(filepath.Join(dir, "networks")); err != nil || string(second) != string(first) {
 			t.Errorf("written again at once, or gone: %v", err)

@@ -28,6 +28,9 @@ func (a *Agent) Reseal(context.Context) error {
 	if err := a.resealFile(a.cfg.NetworksFile, networksDomain); err != nil {
 		return fmt.Errorf("re-encrypt networks file: %w", err)
 	}
+	if a.resealFile(a.newFactsFile(), newFactsDomain) != nil { // 1.2.0 may have changed the key, and left the file
+		return os.Remove(a.newFactsFile())
+	}
 	return nil
 }
 

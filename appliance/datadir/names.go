@@ -21,8 +21,8 @@ const (
 func ownNames() []string {
 	return []string{
 		"access", "access-log", "admin-users", "audit", "audit-locked", "bin", "build", "containers", "front", "front.key", "growth", "images", "kek", "kek-next",
-		"keystore", "lock", "locked", "migrate", "network", "networks", "next-key", "node-file", "os", "problems", "raft", "revoked", "run",
-		"task-logs", "tasks", "usage-history",
+		"keystore", "lock", "locked", "migrate", "network", "networks", "networks-7", "next-key", "node-file", "os", "problems", "raft", "revoked",
+		"run", "task-logs", "tasks", "usage-history",
 	}
 }
 

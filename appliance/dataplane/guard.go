@@ -30,6 +30,7 @@ func (in *input) senders(networks []*overlay.Network) (o attach.Overlays) {
 // setGuard keeps strangers' frames from the networks. It runs before their devices are made.
 func (ap *applier) setGuard(ctx context.Context, in *input, networks []*overlay.Network) error {
 	senders := in.senders(networks)
+	senders.Public = in.publicNodes()
 	if ap.cfg.Guard == nil || reflect.DeepEqual(&senders, ap.guarded) {
 		return nil
 	}

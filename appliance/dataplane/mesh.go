@@ -9,6 +9,7 @@ import (
 
 	"skep/appliance/wire"
 	"skep/net/ingress"
+	"skep/store/datastore"
 )
 
 // planMesh adds the node's part of the routing mesh to the plan, if the plan has the
@@ -24,7 +25,7 @@ func (d *desired) planMesh(last *desired) {
 			d.mesh = last.mesh
 			return
 		}
-		d.mesh = &ingress.State{Slot: own.Slot, Routers: slots(d.input.view.Hosts), Published: n.published}
+		d.mesh = &ingress.State{Slot: own.Slot, Routers: slots(d.input.view.Hosts), Published: n.published, Nodes: d.input.publicNodes()}
 		for _, s := range n.spec.Subnets {
 			d.mesh.Subnets = append(d.mesh.Subnets, s.Prefix)
 		}
@@ -45,10 +46,10 @@ type publishedPort struct {
 func published(m *wire.NetworkMembers, by map[string][]backendRecord, bound boundPorts) []ingress.Published {
 	ports := map[publishedPort]ingress.Published{}
 	for _, s := range byID(m.Services) {
-		for l, addresses := range bound.portsOf(s) {
+		for l, limits := range bound.portsOf(s) {
 			next := ingress.Published{
-				Protocol: l.protocol, Port: l.port, Service: s.ID, Source: s.Source, Addresses: addresses,
-				Backends: meshBackends(l, by[s.ID]),
+				Protocol: l.protocol, Port: l.port, Service: s.ID, Source: s.Source, Addresses: limits.Addresses, Private: limits.Private,
+				Backends: slices.DeleteFunc(meshBackends(l, by[s.ID]), func(b ingress.Backend) bool { return isFormerTarget(s, l, b) }),
 			}
 			if had, ok := ports[l]; ok {
 				next = mergePublished(had, next)
@@ -64,6 +65,14 @@ func published(m *wire.NetworkMembers, by map[string][]backendRecord, bound boun
 		return cmp.Or(cmp.Compare(a.Protocol, b.Protocol), cmp.Compare(a.Port, b.Port))
 	})
 	return list
+}
+
+// isFormerTarget reports whether b is a data store of an earlier revision behind a port that now leads to something else.
+// That port is open to anyone.
+func isFormerTarget(s wire.NetworkService, l publishedPort, b ingress.Backend) bool {
+	return datastore.IsSensitive(l.protocol, b.Target) && slices.ContainsFunc(s.Published, func(p wire.MeshPort) bool {
+		return p.Protocol == l.protocol && p.Published == l.port && p.Target != b.Target
+	})
 }
 
 func meshBackends(l publishedPort, endpoints []backendRecord) []ingress.Backend {
@@ -91,7 +100,7 @@ func mergePublished(a, b ingress.Published) ingress.Published {
 	if serves(b) && !serves(a) {
 		a, b = b, a
 	}
-	if slices.Equal(a.Addresses, b.Addresses) { // or else b's tasks would answer at a's addresses
+	if slices.Equal(a.Addresses, b.Addresses) && a.Private == b.Private { // or else b's tasks would answer a's clients
 		a.Backends = slices.Concat(a.Backends, b.Backends)
 	}
 	return a

@@ -211,6 +211,16 @@ func publishing(id, source string) wire.NetworkService {
 	return wire.NetworkService{Network: "mesh", ID: id, Source: source, Published: []wire.MeshPort{{Protocol: "tcp", Published: 80, Target: 8080}}}
 }
 
+// A port that led to a database is private. When an update leads it to a site, the old tasks must not answer strangers.
+func TestPlan_APublicPortLeadsToNoFormerDataStore(t *testing.T) {
+	v := view(1, members(meshNetwork(), []wire.NetworkService{publishing("web", "preserve")},
+		onMesh("web", "old", "n1", wire.EndpointActive, "10.0.0.3", 5432, 0),
+		onMesh("web", "new", "n2", wire.EndpointActive, "10.0.0.4", 8080, 0)))
+	if got := plan(nil, at(v)).mesh.Published[0].Backends; len(got) != 1 || got[0].Target != 8080 {
+		t.Errorf("the backends are %+v", got)
+	}
+}
+
 func TestPlan_Mesh(t *testing.T) {
 	v := view(1, members(meshNetwork(), []wire.NetworkService{publishing("web", "preserve"), publishing("old", "snat")},
 		onMesh("web", "t1", "n1", wire.EndpointActive, "10.0.0.3", 8080, 0),
@@ -219,6 +229,7 @@ func TestPlan_Mesh(t *testing.T) {
 	d := plan(nil, at(v))
 	want := &ingress.State{
 		Slot: 1, Routers: []int{1, 2, 3}, Subnets: []netip.Prefix{netip.MustParsePrefix("10.0.0.0/24")},
+		Nodes: addrs("192.0.2.1", "192.0.2.2", "192.0.2.3"),
 		Published: []ingress.Published{{
 			Protocol: "tcp", Port: 80, Service: "web", Source: "preserve",
 			Backends: []ingress.Backend{

@@ -110,7 +110,7 @@ func initRequest(c config.Swarm) swarm.InitRequest {
 // again. Raft data that is still there is not known to be this node's, so it is kept.
 func (e *entrance) makeRoom() error {
 	e.addressing.cards.set(address.Cards{})
-	for _, name := range []string{"tasks", "networks", cardsFile} {
+	for _, name := range []string{"tasks", "networks", "networks-7", cardsFile} {
 		if err := os.RemoveAll(e.cfg.path(name)); err != nil {
 			return err
 		}

@@ -76,7 +76,7 @@ func (b *Bypass) readRules() (*firewall.Ruleset, error) {
 func (m *machine) bypassing(listeners []listener) (ports []api.Port) {
 	for _, a := range m.outward {
 		for _, l := range listeners {
-			if !l.answersAt(a) {
+			if !l.answersAt(a) || l.private {
 				continue
 			}
 			p := m.packet(l, a)

@@ -31,6 +31,8 @@ type listener struct {
 	published bool
 	// nodesOnly is set if the node itself keeps strangers out.
 	nodesOnly bool
+	// private is set if it admits private addresses too.
+	private bool
 }
 
 func (l *listener) protocol() string {
@@ -103,6 +105,8 @@ func (m *machine) reach(l listener, p firewall.Packet) (_ api.Reach, from []stri
 		return api.ReachNobody, nil
 	case l.nodesOnly:
 		return api.ReachNodes, nil
+	case l.private:
+		return api.ReachPrivate, nil
 	case stranger == firewall.Passes:
 		return api.ReachAnyone, nil
 	case stranger == firewall.Unsure:

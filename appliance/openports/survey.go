@@ -14,9 +14,11 @@ import (
 	"skep/appliance/dataplane"
 	"skep/net/attach"
 	"skep/net/firewall"
+	"skep/net/ingress"
 	"skep/net/link"
 	"skep/net/modules"
 	"skep/net/proxyconfig"
+	"skep/store/datastore"
 	"skep/store/tunnel"
 )
 
@@ -34,6 +36,7 @@ type Survey struct {
 	Plane      *dataplane.Plane
 	Containers interface {
 		List(ctx context.Context, all, size bool) ([]container.Summary, error)
+		OpenDataStores() map[string]datastore.Private
 	}
 }
 
@@ -45,6 +48,15 @@ func (s *Survey) FacesInternet() bool {
 
 // List returns the machine's ports.
 func (s *Survey) List(ctx context.Context) (api.Ports, error) {
+	ports, err := s.list(ctx)
+	for name, open := range s.Containers.OpenDataStores() {
+		ports.Notes = append(ports.Notes, fmt.Sprintf("container %s on %s %s. To admit only private addresses and the nodes, create the container again",
+			name, s.Name(), open.ExplainOpen()))
+	}
+	return ports, err
+}
+
+func (s *Survey) list(ctx context.Context) (api.Ports, error) {
 	m, err := s.addresses()
 	if err != nil || len(m.outward) == 0 {
 		return api.Ports{}, err
@@ -133,7 +145,7 @@ func (s *Survey) ofContainers(owners map[string]string) (all []listener) {
 			if p.AtIPv6() == e.Address.Is6() {
 				all = append(all, listener{
 					udp: p.Protocol == network.UDP, at: netip.AddrPortFrom(at.Unmap(), p.Host), target: netip.AddrPortFrom(e.Address, p.Container),
-					owner: owners[e.ID], published: true,
+					owner: owners[e.ID], published: true, private: p.Private,
 				})
 			}
 		}
@@ -151,7 +163,7 @@ func (s *Survey) ofMesh(swarm dataplane.Ports) (all []listener) {
 			if at.Is4() && p.Protocol != network.SCTP { // on IPv6 the proxy has a socket
 				all = append(all, listener{
 					udp: p.Protocol == network.UDP, at: netip.AddrPortFrom(at, p.Port), target: netip.AddrPortFrom(s.Own.Bridge().Sandbox, p.Port),
-					owner: "service " + p.Service, published: true, inMesh: true,
+					owner: "service " + p.Service, published: true, inMesh: true, private: p.Private,
 				})
 			}
 		}
@@ -175,6 +187,7 @@ func ofSocket(s link.Socket, h holder, swarm dataplane.Ports) listener {
 		l.owner = "program " + h.program
 	case relayed != "":
 		l.owner, l.published = "service "+relayed, true
+		l.private = !s.UDP && slices.ContainsFunc(swarm.Mesh, func(p ingress.Published) bool { return p.Private && p.Port == port.Number })
 	case proxied:
 		l.owner, l.published = api.OwnerProxy, true
 	case h.skep:

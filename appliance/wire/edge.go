@@ -23,6 +23,18 @@ type EdgeFact struct {
 	Address     *Address       `cbor:"7,keyasint,omitempty"`
 	Bound       *Bound         `cbor:"8,keyasint,omitempty"`
 	Gap         *Gap           `cbor:"9,keyasint,omitempty"`
+	Private     *Private       `cbor:"10,keyasint,omitempty" format:"7"`
+}
+
+// IsNew reports whether the fact describes a service in a way that 1.2.0 cannot decode.
+func (f *EdgeFact) IsNew() bool { return f.Private != nil }
+
+// Private has the TCP ports of a service in the routing mesh that accept only private sources. They are missing from
+// [NetworkService.Published] and from [Bound], so a node that is sent no such facts does not publish them.
+type Private struct {
+	Service string `cbor:"1,keyasint,omitempty"`
+	// Ports has each port once for each of its addresses, or once without an address.
+	Ports []labelspec.Binding `cbor:"2,keyasint,omitempty"`
 }
 
 // Relay says that the published ports of a service answer on IPv6.

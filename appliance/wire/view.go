@@ -40,7 +40,8 @@ type NetworkMembers struct {
 }
 
 // Parts returns the complete set of messages for the view, without Port. They are for the node's file,
-// which the previous release must be able to read, and so lack [Network.Shown] and every [Gap].
+// which the previous release must be able to read, and so lack [Network.Shown], every [Gap] and the
+// [NetworkView.NewFacts].
 func (v *NetworkView) Parts() ([]*Networks, error) {
 	all := &Networks{Complete: true, Version: v.Version}
 	var errs error
@@ -64,11 +65,21 @@ func (v *NetworkView) Parts() ([]*Networks, error) {
 		}
 	}
 	for _, f := range sorted(v.Edge) {
-		if f.Gap == nil {
+		if f.Gap == nil && !f.IsNew() {
 			add(NetworkItem{Edge: &f})
 		}
 	}
 	return all.Parts(), errs
+}
+
+// NewFacts returns the facts that are [EdgeFact.IsNew].
+func (v *NetworkView) NewFacts() (facts []EdgeFact) {
+	for _, f := range sorted(v.Edge) {
+		if f.IsNew() {
+			facts = append(facts, f)
+		}
+	}
+	return facts
 }
 
 // sorted returns the entries of a map in the order of their keys.

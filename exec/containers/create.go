@@ -69,7 +69,7 @@ func (e *Engine) CreateWith(ctx context.Context, name string, req container.Crea
 		return container.CreateResponse{}, err
 	}
 	r.Host.DeviceRequests = runspec.DeviceRequests(&r.Host, r.Config.Env)
-	if err = cmp.Or(e.jobs.CheckCDI(&r), e.cfg.Defaults.apply(&r)); err != nil {
+	if err = cmp.Or(e.jobs.CheckCDI(&r), e.cfg.Defaults.apply(&r), netconf.SetPrivatePorts(&r, req.Labels)); err != nil {
 		return container.CreateResponse{}, err
 	}
 	if err = e.nets.SetHostname(&r); err != nil {

@@ -65,6 +65,7 @@ func splitPorts(a *object.Assignment) (host, mesh []endpoint.Port) {
 		}
 		port := endpoint.Port{Protocol: proto, Host: uint16(p.PublishedPort), Container: uint16(p.TargetPort)}
 		if p.PublishMode == swarm.PortConfigPublishModeHost {
+			port.Private = a.Revision.Private.Has(p)
 			host = append(host, atAddresses(port, labelspec.Addresses(a.Revision.Bound, p))...)
 		} else {
 			mesh = append(mesh, port)

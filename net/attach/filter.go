@@ -82,6 +82,7 @@ func (f *filter) publish(ctx context.Context) error {
 // plan returns the tables for the current networks and ports.
 func (f *filter) plan() tables {
 	all := publish.Network{Table: f.table, Bridge: f.bridge.Name, Subnet: f.bridge.Subnet, Confined: f.confinement.wanted()}
+	all.Nodes = f.guard.publicNodes()
 	if f.bridge.hasIPv6.Load() {
 		all.Subnet6 = f.bridge.subnet6
 	}

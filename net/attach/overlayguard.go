@@ -44,6 +44,8 @@ type Overlays struct {
 	Nodes []netip.Addr
 	// VNIs has the VXLAN IDs by UDP port.
 	VNIs map[uint16][]uint32
+	// Public are the public addresses of all nodes, also with WireGuard. They may connect to private ports.
+	Public []netip.Addr
 }
 
 type overlayGuard struct {
@@ -156,4 +158,14 @@ func (g *overlayGuard) addTo(t nft.Table) nft.Table {
 		t.Chains = append(t.Chains, g.rules.Chains...)
 	}
 	return t
+}
+
+// publicNodes returns [Overlays.Public], or nil until the node has a view of the swarm.
+func (g *overlayGuard) publicNodes() []netip.Addr {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.overlays == nil {
+		return nil
+	}
+	return g.overlays.Public
 }

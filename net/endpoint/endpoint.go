@@ -82,12 +82,20 @@ type Port struct {
 	Floating bool `json:",omitempty"`
 	// AlsoIPv6 asks for a port without HostIP on IPv6, too, where that is possible.
 	AlsoIPv6 bool `json:",omitempty"`
+	// Private limits the port to clients with private addresses, and to the swarm's nodes.
+	Private bool `json:",omitempty"`
 }
 
 // AtIPv6 reports whether HostIP is an address of IPv6.
 func (p Port) AtIPv6() bool {
 	a, err := netip.ParseAddr(p.HostIP)
 	return err == nil && a.Unmap().Is6()
+}
+
+// AtLoopback reports whether only the node itself can reach the port.
+func (p Port) AtLoopback() bool {
+	a, err := netip.ParseAddr(p.HostIP)
+	return err == nil && a.IsLoopback()
 }
 
 // Attachment is an endpoint as it was made.

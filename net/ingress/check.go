@@ -35,9 +35,16 @@ func (m *Mesh) repair(ctx context.Context) (repaired int, err error) {
 			repaired++
 		}
 	}
+	if len(m.relays.wanted.Chains) > 0 { // it comes first, because the proxy's sockets are open without it
+		changed, relaysErr := m.relays.repair(m.filter)
+		count(changed)
+		if relaysErr != nil {
+			return repaired, relaysErr
+		}
+	}
 	inode, err := inodeOf(m.state.Namespace)
 	if err != nil {
-		return 0, err
+		return repaired, err
 	}
 	if m.router == nil || m.router.inode != inode {
 		// Nothing was set, or net/overlay has made the namespace anew.

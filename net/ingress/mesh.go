@@ -92,8 +92,8 @@ type Mesh struct {
 	// state is the last one that was set, and routing what was made of it.
 	state   State
 	routing routing
-	// node is the table in the node's namespace.
-	node table
+	// node is the table in the node's namespace, and relays the one for IPv6.
+	node, relays table
 	// published are the ports that the kernel leads to the router, and reserved those
 	// that no other program can bind.
 	published map[publish.NodePort]bool
@@ -158,6 +158,9 @@ func (m *Mesh) open() (err error) {
 func publishedPorts(node nft.Table) map[publish.NodePort]bool {
 	out := map[publish.NodePort]bool{}
 	for _, s := range node.Maps {
+		if s.Name == publish.NodesSet {
+			continue
+		}
 		for _, e := range s.Elements {
 			out[publish.PortOfKey(e.Key)] = true
 		}

@@ -73,7 +73,7 @@ func (m *Mesh) report(ctx context.Context, conflicts []Conflict) {
 
 // publish makes the node lead these ports, and no others, to the router.
 func (m *Mesh) publish(published []publish.NodePort) error {
-	m.node.wanted = planNode(m.config, published)
+	m.node.wanted = withPrivate(planNode(m.config, published), m.config, m.state)
 	if err := m.node.set(m.filter); err != nil {
 		return err
 	}

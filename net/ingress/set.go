@@ -32,6 +32,9 @@ func (m *Mesh) Set(ctx context.Context, s State) error {
 // port that the node leads to it.
 func (m *Mesh) set(ctx context.Context, s State) error {
 	m.state = s
+	if err := m.guardRelays(); err != nil {
+		return err
+	}
 	if s.Namespace == "" {
 		return m.remove(ctx)
 	}

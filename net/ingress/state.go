@@ -28,6 +28,8 @@ type State struct {
 	// Routers are the slots of all nodes.
 	Routers   []int
 	Published []Published
+	// Nodes are the public addresses of the nodes, which may connect to private ports.
+	Nodes []netip.Addr
 }
 
 // Published is a port that all nodes publish.
@@ -38,6 +40,8 @@ type Published struct {
 	// Addresses limits the port to these addresses, whether or not the node has them now. Those of IPv6
 	// open nothing here. Without any the port answers at all addresses.
 	Addresses []netip.Addr
+	// Private limits the port to clients with private addresses, and to the nodes.
+	Private bool
 	// Source is what a task sees of its clients: their addresses ([labelspec.SourcePreserve],
 	// the default) or that of a router ([labelspec.SourceSNAT]).
 	Source string

@@ -20,6 +20,7 @@ import (
 
 	"github.com/moby/moby/api/types/network"
 	"github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
 
 	"skep/net/ingress"
 	"skep/net/ipam"
@@ -227,6 +228,9 @@ func addAddress(device string, p netip.Prefix) error {
 	a, err := netlink.ParseAddr(p.String())
 	if err != nil {
 		return err
+	}
+	if p.Addr().Is6() {
+		a.Flags = unix.IFA_F_NODAD // so that it can be used at once
 	}
 	return h.AddrAdd(l, a)
 }

@@ -39,6 +39,8 @@ type Network struct {
 	Others []Subnet
 	// Confined keeps all endpoints from beginning a connection that leaves their bridge.
 	Confined bool
+	// Nodes are the public addresses of the swarm's nodes, which may connect to private ports.
+	Nodes []netip.Addr
 }
 
 // Endpoint is a container's address on one of the node's bridges, with its published ports.
@@ -59,7 +61,7 @@ const (
 // endpoints makes no difference. No two endpoints may publish the same port of the
 // node. The table is that of IPv4; [Plan6] returns the one for IPv6.
 func Plan(n Network, endpoints []Endpoint) nft.Table {
-	return withBindings(baseTable(n, endpoints), endpoints)
+	return withPrivatePorts(withBindings(baseTable(n, endpoints), endpoints), n, endpoints)
 }
 
 // withBindings adds an element and a chain for each port of the table's family.

@@ -50,7 +50,7 @@ func Plan6(n Network, endpoints []Endpoint) nft.Table {
 			r.ByKey(byAddress, nft.DestIPv6, nft.Protocol, nft.DestPort), r.ByPort(byPort),
 		}},
 	}, confinement(n, subnets)...)
-	return withBindings(t, endpoints)
+	return withPrivatePorts(withBindings(t, endpoints), n, endpoints)
 }
 
 func ofFamily(all []Subnet, is func(netip.Addr) bool) []Subnet {

@@ -2,6 +2,8 @@
 //
 // A newer version of a data store may convert its files for good, so it needs more care than an application. An image's
 // name says little, but nearly every such image exposes the well-known port of its protocol.
+//
+// Those ports are also not meant for the internet, so the package decides which published ports are private.
 package datastore
 
 import (

@@ -22,6 +22,10 @@ const (
 	// PublishAddress publishes ports only on specific IP addresses of the nodes.
 	// See: docs/networks.md#publish-a-port-at-one-address
 	PublishAddress = "skep.publish-address"
+	// PublicPorts lists the container's ports that anyone may reach although they are those of a data store, or is `none`.
+	// On: a service, or a container of `docker run`
+	// See: docs/firewall.md#ports-of-data-stores
+	PublicPorts = "skep.public-ports"
 	// IngressSource sets whether tasks see the IP addresses of the clients of published ports.
 	// See: docs/networks.md#published-ports
 	//

@@ -6,6 +6,7 @@ import (
 	"github.com/moby/moby/api/types/registry"
 	"github.com/moby/moby/api/types/swarm"
 
+	"skep/store/datastore"
 	"skep/store/labelspec"
 )
 
@@ -261,6 +262,9 @@ type Service struct {
 	Devices, PreviousDevices bool `cbor:",omitempty"`
 	// Hooks and PreviousHooks are [Revision.Hooks] for Spec and PreviousSpec.
 	Hooks, PreviousHooks bool `cbor:",omitempty" format:"7"`
+	// Private and PreviousPrivate are the private ports of Spec and PreviousSpec. A spec alone does not tell, because
+	// a port that 1.2.0 has opened stays open. Their level keeps a manager of 1.2.0, which would open them, from leading.
+	Private, PreviousPrivate datastore.Private `cbor:",omitempty" format:"7"`
 }
 
 // Revision is one version of what a service's tasks run. It is written together
@@ -295,6 +299,9 @@ type Revision struct {
 	Hooks bool `cbor:",omitempty" format:"7"`
 	// MountsImages is set if Spec has a mount of type image. It keeps the tasks off the nodes that would reject them.
 	MountsImages bool `cbor:",omitempty" format:"7"`
+	// Private has those of [Service.Private] that are published in host mode. It keeps the tasks off the nodes that
+	// would open them to anyone.
+	Private datastore.Private `cbor:",omitempty" format:"7"`
 }
 
 // Task is one attempt to run a revision of a service. Its spec is that of the

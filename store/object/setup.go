@@ -12,7 +12,8 @@ import (
 // mesh do not count, because they change without the tasks.
 func (r *Revision) SameSetup(o *Revision) bool {
 	sameGrants := r.Options == o.Options && r.Devices == o.Devices && r.Hooks == o.Hooks
-	return sameGrants && slices.Equal(r.Routed, o.Routed) && slices.Equal(r.hostBindings(), o.hostBindings())
+	sameHostPorts := slices.Equal(r.hostBindings(), o.hostBindings()) && slices.Equal(r.Private, o.Private)
+	return sameGrants && sameHostPorts && slices.Equal(r.Routed, o.Routed)
 }
 
 func (r *Revision) hostBindings() (host []labelspec.Binding) {

@@ -11,6 +11,7 @@ const (
 	WritableSubmounts    Code = "writable-submounts"
 	UnknownConstraint    Code = "unknown-constraint"
 	MountInMemory        Code = "mount-in-memory"
+	PortsPrivate         Code = "ports-private"
 	JobRetriedForever    Code = "job-retried-forever"
 )
 

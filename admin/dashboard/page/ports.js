@@ -37,12 +37,13 @@ const rows = (all = []) => all.map((p, id) => ({ id, ...p }));
 /** @param {Port} p */
 function openTo(p) {
   if (p.Reach === 'some') return `only ${few(p.From ?? [])}`;
+  if (p.Reach === 'private') return 'only private addresses';
   if (p.Reach === 'nodes') return 'only nodes';
   return badge(p.Reach === 'anyone' ? 'anyone' : 'maybe anyone', 'warn');
 }
 
 export function openPorts() {
-  /** @type {{value?: {Open?: Port[], Closed?: Port[], Caveats?: string[]}, error?: string}} */
+  /** @type {{value?: {Open?: Port[], Closed?: Port[], Caveats?: string[], Notes?: string[]}, error?: string}} */
   const { value, error } = fetched('/skep/ports', [Math.floor(Date.now() / interval), swarm.services.size].join());
   if (!value) return [section('Open ports', failure(error) || empty('Loading…'))];
   /** @type {Columns} */
@@ -53,6 +54,7 @@ export function openPorts() {
     section('Open ports',
       failure(error),
       table(rows(value.Open), { ...what, 'Open to': openTo, ...where }, 'No ports are open on a public address.'),
+      value.Notes?.map((text) => h('p.warning', text)),
       value.Caveats && h('p', h('small', value.Caveats.map((text) => `${text[0].toUpperCase()}${text.slice(1)}.`).join(' ')))),
     value.Closed && section('Closed by a firewall', table(rows(value.Closed), { ...what, ...where, 'To open it': hint })),
   ];

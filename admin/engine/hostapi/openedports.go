@@ -8,6 +8,7 @@ import (
 
 	"github.com/moby/moby/api/types/container"
 
+	"skep/store/datastore"
 	"skep/store/tunnel"
 )
 
@@ -32,10 +33,13 @@ func describeOpened(req container.CreateRequest) (what, advice string) {
 	case h.NetworkMode == "host":
 		return "each port that it listens on", "make it listen on 127.0.0.1, or do not use the host network"
 	case h.PublishAllPorts:
-		return "each port that it exposes", "replace -P with -p 127.0.0.1::PORT"
+		return "each port that it exposes, except those of data stores,", "replace -P with -p 127.0.0.1::PORT"
 	}
 	private := map[string]string{} // by the ports' names
 	for inner, bindings := range h.PortBindings {
+		if datastore.IsSensitive(inner.Proto(), inner.Num()) {
+			continue // it is private, or public by the user's label
+		}
 		for _, b := range bindings {
 			if b.HostIP.IsValid() && !b.HostIP.IsUnspecified() && !tunnel.IsPublic(b.HostIP) {
 				continue

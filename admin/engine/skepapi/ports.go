@@ -52,7 +52,12 @@ func (a *MonitorAPI) listPorts(w http.ResponseWriter, r *http.Request) error {
 		all.Open = append(all.Open, l.Open...)
 		all.Closed = append(all.Closed, l.Closed...)
 		all.Caveats = append(all.Caveats, l.Caveats...)
+		all.Notes = append(all.Notes, l.Notes...)
 	}
+	if s, replicaErr := a.Swarm.Replica(); replicaErr == nil {
+		all.Notes = append(all.Notes, openDataStores(s)...)
+	}
+	slices.Sort(all.Notes)
 	all.Open = api.MergePorts(all.Open)
 	all.Closed = api.MergePorts(all.Closed)
 	all.Caveats = append(slices.Compact(all.Caveats), a.portCaveats(all.Open, unlisted)...)

@@ -26,6 +26,7 @@ func CheckLabels(old *object.Service, spec swarm.ServiceSpec) error {
 		checkNames(onService, spec.Labels, old.Spec.Labels),
 		checkNames(onContainer, ContainerOf(spec).Labels, ContainerOf(old.Spec).Labels),
 		checkAddresses(old.Spec, spec),
+		checkPublicPorts(old.Spec, spec),
 		checkDataLists(old.Spec, spec),
 		checkFolders(spec),
 		hostapi.CheckTmpfs(mountsOf(spec), mountsOf(old.Spec)),
@@ -38,6 +39,14 @@ func CheckLabels(old *object.Service, spec swarm.ServiceSpec) error {
 		return errkind.Errorf(errdefs.ErrInvalidArgument, "%v", err)
 	}
 	return nil
+}
+
+func checkPublicPorts(was, spec swarm.ServiceSpec) error {
+	if spec.Labels[labelspec.PublicPorts] == was.Labels[labelspec.PublicPorts] {
+		return nil
+	}
+	_, err := labelspec.Public(spec.Labels)
+	return err
 }
 
 func checkDataLists(was, spec swarm.ServiceSpec) error {

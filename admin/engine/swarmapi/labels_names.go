@@ -38,7 +38,7 @@ func known() map[string]place {
 		labelspec.UnlockKeys: bySkep, labelspec.HandsOn: bySkep,
 	}
 	for _, label := range []string{
-		labelspec.PublishAddress, labelspec.Anywhere, labelspec.Shared, labelspec.Health, labelspec.Compose,
+		labelspec.PublishAddress, labelspec.PublicPorts, labelspec.Anywhere, labelspec.Shared, labelspec.Health, labelspec.Compose,
 		labelspec.After, labelspec.AfterStarted, labelspec.PreDeploy, labelspec.PreDeployTimeout,
 		labelspec.Rebalance, labelspec.IngressSource, labelspec.IngressIPv6,
 		labelspec.Cron, labelspec.CronZone, labelspec.CronOverlap, labelspec.CronWindow,

@@ -11,6 +11,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/store"
+	"skep/store/datastore"
 	"skep/store/httproute"
 	"skep/store/httpspec"
 	"skep/store/labelspec"
@@ -86,12 +87,16 @@ func onHostNetwork(spec swarm.ServiceSpec) bool {
 // opening says in which families a port is not limited to private addresses.
 type opening struct{ ipv4, ipv6 bool }
 
-// openings returns those of a service's ports by their names.
+// openings returns those of a service's ports by their names. It leaves out data stores: they are private, or public by
+// the user's label.
 func openings(spec swarm.ServiceSpec, proxied bool) map[string]opening {
 	bindings, _ := labelspec.Bindings(spec.Labels) // a wrong label binds nothing
 	relayed, _ := httpspec.IPv6(spec.Labels, proxied)
 	all := map[string]opening{}
 	for _, p := range object.PortsOf(spec.EndpointSpec) {
+		if datastore.IsSensitive(p.Protocol, uint16(p.TargetPort)) {
+			continue
+		}
 		addresses := labelspec.Addresses(bindings, p)
 		if len(addresses) == 0 {
 			all[openingName(p)] = opening{ipv4: true, ipv6: relayed && object.InMesh(p)}

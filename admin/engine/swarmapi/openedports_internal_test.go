@@ -27,6 +27,7 @@ func TestDescribeOpened_NamesOnlyWhatIsNew(t *testing.T) {
 	}{
 		"a private address":    {spec: at("10.0.0.1:80", 80)},
 		"a public address":     {spec: at("203.0.113.1:80", 80), want: "opens port 80/tcp to"},
+		"a data store":         {spec: at("", 5432)},
 		"a second port":        {was: at("", 80), spec: at("", 80, 81), want: "opens port 81/tcp to"},
 		"the label is removed": {was: at("127.0.0.1:80", 80), spec: at("", 80), want: "opens port 80/tcp to"},
 		"IPv6 is added":        {was: at("", 80), spec: at("0.0.0.0:80,[::]:80", 80), want: "80/tcp on IPv6"},

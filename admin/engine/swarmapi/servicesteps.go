@@ -15,6 +15,7 @@ func (a *API) Pipeline() pipeline.Pipeline {
 		downgradeStep(),
 		a.writeStep(), // the steps below find the new service in the transaction
 		labelsStep(),
+		privatePortsStep(),
 		a.hostAccessStep(),
 		a.dockerPathsStep(),
 		a.versionStep(),

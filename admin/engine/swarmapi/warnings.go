@@ -36,7 +36,7 @@ func (a *API) changeWarnings(ctx context.Context, c *pipeline.Change) warning.Li
 	s, old, spec, byRelease := c.State, c.Old, *c.Spec, c.Is(pipeline.Plan)
 	running := a.inspectOnce(ctx, s, old, inspectTimeout)
 	var ofChange warning.List
-	ofSpec := append(a.SpecWarnings(spec), orderWarnings(s, pipeline.Drafted(old, spec))...)
+	ofSpec := slices.Concat(a.SpecWarnings(spec), orderWarnings(s, pipeline.Drafted(old, spec)), privateWarnings(c))
 	if byRelease {
 		ofVolumes, ofMounts := a.VolumeWarnings(c).Split()
 		ofChange = slices.Concat(ofVolumes, a.openedWarnings(s, old, spec, privateInFile))

@@ -20,7 +20,7 @@ func TestUfw_OpensExactlyTheListedPorts(t *testing.T) {
 	r.manager.Shell(t, "busybox httpd -p 22")
 	r.run(enableProxy)
 	r.run("skep network create --ipv6 own")
-	r.run(create + "--name db -p 5432:5432" + server(5432))
+	r.run(create + "--name db -p 5432:5432 --label skep.public-ports=5432" + server(5432))
 	r.run(create + "--name web -p 8080:80 -p 8080:80/udp" + server(80))
 	r.run(create + "--name direct -p mode=host,published=8082,target=82" + server(82))
 	r.run("skep run -d --init --name alone --network own -p 8084:82 -p 8084:82/udp -p 8089:82" + server(82))
@@ -101,8 +101,8 @@ func TestDeploy_SaysOnceWhatItOpens(t *testing.T) {
 		}
 	}
 	const deploy = "skep stack deploy --detach --resolve-image never -c stack.yml shop"
-	const file = "services: {db: {image: '" + image + "', init: true, command: httpd -f -p 5432, ports: [%s], deploy: {placement: {constraints: [node.role==manager]}}}}"
-	r.page.Save("stack.yml", fmt.Sprintf(file, `"5432:5432"`))
+	const file = "services: {db: {image: '" + image + "', init: true, command: httpd -f -p 80, ports: [%s], deploy: {placement: {constraints: [node.role==manager]}}}}"
+	r.page.Save("stack.yml", fmt.Sprintf(file, `"5432:80"`))
 	entry := r.page.Find(r.run(deploy), `service shop_db opens port 5432/tcp .* write in ports: (.*)`)
 	command := r.page.Find(r.run(create+"--name web --constraint node.role==manager -p 8080:80 -p 80 -p mode=host,published=8082,target=80"+server(80)), `opens .*port 8080/tcp.* run: (.*)`)
 	r.awaitOpen(2377, 5432, 7946, 8080, 8082, 30000)
@@ -151,6 +151,44 @@ func TestDeploy_SaysOnceWhatItOpens(t *testing.T) {
 	silently("skep service update -d --label-add a=b hosted")
 }
 
+func TestDataStores_AdmitNoStrangerUnlessALabelSaysSo(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, nodetest.Rental{})
+	worker := r.Add(t, "w1", nodetest.Joiner)
+	worker.WriteToken(t, r.manager)
+	worker.Start(t)
+	r.nodes = append(r.nodes, worker)
+	const onManager = "--constraint node.role==manager "
+	r.run("skep network create --ipv6 own")
+	label := r.page.Find(r.run(create+onManager+"--name db --label skep.ingress.ipv6=true -p 5432:5432"+server(5432)), `add the label (\S+)`)
+	r.run(create + onManager + "--name direct -p mode=host,published=8082,target=6379" + server(6379))
+	r.page.Find(r.run("skep run -d --init --name alone --network own -p 0.0.0.0:8084:2375 -p [::]:8084:2375"+server(2375)), "(skep.public-ports=2375)")
+	r.run("skep run -d --init --name asked --label skep.public-ports=3306 -p 8088:3306" + server(3306))
+	admitsItsOwn := func() {
+		t.Helper()
+		for _, port := range []uint16{5432, 8082, 8084} {
+			get := fmt.Sprintf("timeout 2 busybox wget -O- http://%s/ 2>&1 || true", netip.AddrPortFrom(r.manager.Addr, port))
+			if !nodetest.Eventually(func() bool { return strings.Contains(worker.Shell(t, get), "404") }) {
+				t.Fatalf("port %d does not answer on the private network: %s", port, worker.Shell(t, get))
+			}
+		}
+	}
+	admitsItsOwn()
+	r.awaitOpen(2377, 8088)
+	r.page.Find(r.run("skep status"), `(5432/tcp +service db +only private addresses .*2001:db8::11)`)
+	r.manager.Stop(t)
+	r.manager.Start(t)
+	admitsItsOwn()
+	r.awaitOpen(2377, 8088)
+
+	r.run("skep service update -d --label-add " + label + " db")
+	r.run("skep service update -d --label-add skep.public-ports=6379 direct")
+	r.awaitOpen(2377, 5432, 8082, 8088)
+	r.run("skep service rollback -d db")
+	r.run("skep service update -d --label-rm skep.public-ports direct")
+	r.awaitOpen(2377, 8088)
+}
+
 // onBus makes firewalld and its client use a message bus of the test's machine.
 const onBus = "export DBUS_SYSTEM_BUS_ADDRESS=unix:abstract=firewalld; "
 
@@ -172,7 +210,7 @@ func TestFirewalld_OpensExactlyTheListedPorts(t *testing.T) {
 	}
 	r.run(enableProxy)
 	r.run("skep network create --ipv6 own")
-	r.run(create + "--name db -p 5432:5432" + server(5432))
+	r.run(create + "--name db -p 5432:5432 --label skep.public-ports=5432" + server(5432))
 	r.run(create + "--name web -p 8080:80 -p 8080:80/udp" + server(80))
 	r.run("skep run -d --init --name alone --network own -p 8084:80 -p 8084:80/udp -p 8088:80" + server(80))
 	r.run("skep run -d --init --name hosted --network host" + server(8086))

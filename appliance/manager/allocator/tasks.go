@@ -55,7 +55,7 @@ func (r *round) newTasks(svc *object.Service, why string) (waits bool) {
 }
 
 // taskPorts returns the service's ports for a new task. A task of an earlier revision gets no port in
-// host mode that has been limited to addresses since, because its node would open it at all of them.
+// host mode that has been limited to addresses or become private since, because its node would open it to all.
 func (r *round) taskPorts(svc *object.Service, t *object.Task) []swarm.PortConfig {
 	ports := slices.Clone(svc.Endpoint.Ports)
 	own, now := r.snap.Revision(t.ServiceID, t.SpecVersion), r.snap.Revision(svc.ID, svc.SpecVersion)
@@ -63,7 +63,9 @@ func (r *round) taskPorts(svc *object.Service, t *object.Task) []swarm.PortConfi
 		return ports
 	}
 	return slices.DeleteFunc(ports, func(p swarm.PortConfig) bool {
-		return !object.InMesh(p) && labelspec.Addresses(now.Bound, p) != nil && labelspec.Addresses(own.Bound, p) == nil
+		isNewlyBound := labelspec.Addresses(now.Bound, p) != nil && labelspec.Addresses(own.Bound, p) == nil
+		isNewlyPrivate := now.Private.Has(p) && !own.Private.Has(p)
+		return !object.InMesh(p) && (isNewlyBound || isNewlyPrivate)
 	})
 }
 

@@ -11,12 +11,17 @@ import (
 	"skep/store/object"
 )
 
+// newFormat is the level from which a node can decode a [wire.Gap], and the facts that are [wire.EdgeFact.IsNew].
+const newFormat object.Format = 7
+
 // edge has the facts about the proxy, the relay and floating addresses.
 type edge struct {
 	// common are the facts for all nodes, and routes those for the nodes that run the proxy.
 	common, routes feed
 	// gaps has the facts of gaps.go.
 	gaps feed
+	// newer has the facts for all nodes of newFormat.
+	newer feed
 	// relays has the facts for the nodes in withoutIPv4. It is empty while the proxy is enabled, when all nodes relay.
 	relays      feed
 	withoutIPv4 map[string]bool
@@ -31,7 +36,7 @@ type edge struct {
 
 func newEdge() edge {
 	return edge{
-		common: newFeed(), routes: newFeed(), gaps: newFeed(),
+		common: newFeed(), routes: newFeed(), gaps: newFeed(), newer: newFeed(),
 		relays: newFeed(), withoutIPv4: map[string]bool{},
 		facts: map[store.Key][]factKey{}, proxies: map[string]bool{}, guarded: map[store.Key]bool{},
 	}
@@ -137,6 +142,8 @@ func (r *round) setEdge(of store.Key, facts []wire.EdgeFact) {
 		k := factKey{kindRoute, facts[i].ID}
 		if strings.HasSuffix(k.id, ipv6OnlyRelay) {
 			k.kind = kindIPv6Only
+		} else if facts[i].IsNew() {
+			k.kind = kindNew
 		} else if facts[i].Relay != nil || facts[i].Address != nil || facts[i].Bound != nil {
 			k.kind = kindCommon
 		}
@@ -166,6 +173,8 @@ func (e *edge) feedOf(k factKey) *feed {
 	switch k.kind {
 	case kindCommon:
 		return &e.common
+	case kindNew:
+		return &e.newer
 	case kindIPv6Only:
 		return &e.relays
 	default:
@@ -175,19 +184,25 @@ func (e *edge) feedOf(k factKey) *feed {
 
 // edgeFeeds returns the feeds that the node of a session is sent. The first is always the common one.
 func (b *State) edgeFeeds(node string, format object.Format) []*feed {
-	switch {
-	case b.unconnected[node]:
+	if b.unconnected[node] {
 		return nil
-	case b.edge.proxies[node] && format >= gapFormat:
-		return []*feed{&b.edge.common, &b.edge.routes, &b.edge.gaps}
-	case b.edge.proxies[node]:
-		return []*feed{&b.edge.common, &b.edge.routes}
-	case b.edge.withoutIPv4[node]:
-		return []*feed{&b.edge.common, &b.edge.relays}
-	case len(b.edge.common.facts) > 0:
-		return []*feed{&b.edge.common}
 	}
-	return nil
+	var more []*feed
+	switch {
+	case b.edge.proxies[node] && format >= newFormat:
+		more = []*feed{&b.edge.routes, &b.edge.gaps}
+	case b.edge.proxies[node]:
+		more = []*feed{&b.edge.routes}
+	case b.edge.withoutIPv4[node]:
+		more = []*feed{&b.edge.relays}
+	}
+	if format >= newFormat && len(b.edge.newer.facts) > 0 {
+		more = append(more, &b.edge.newer)
+	}
+	if len(more) == 0 && len(b.edge.common.facts) == 0 {
+		return nil
+	}
+	return append([]*feed{&b.edge.common}, more...)
 }
 
 // Unconfirmed returns, in order, the nodes that are up and run the proxy, but have not confirmed that they

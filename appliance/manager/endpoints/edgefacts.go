@@ -52,6 +52,9 @@ func serviceFacts(snap *store.Snapshot, id string, svc *object.Service) (facts [
 	if ports := boundPorts(snap, svc); len(ports) > 0 {
 		facts = append(facts, wire.EdgeFact{ID: id + "/bound", Bound: &wire.Bound{Service: svc.ID, Ports: ports}})
 	}
+	if ports := privatePorts(snap, svc); len(ports) > 0 {
+		facts = append(facts, wire.EdgeFact{ID: id + "/private", Private: &wire.Private{Service: svc.ID, Ports: ports}})
+	}
 	if httproute.Proxy(snap) == nil {
 		return facts
 	}

@@ -22,6 +22,7 @@ const (
 	kindCommon   // a [wire.EdgeFact] for all nodes
 	kindRoute    // one for the nodes that run the proxy
 	kindGap      // one for those of them that know gaps
+	kindNew      // one for the nodes that can decode it, see [wire.EdgeFact.IsNew]
 	kindIPv6Only // one for the nodes without IPv4
 )
 

@@ -13,9 +13,6 @@ import (
 // in a stop-first update, a drain or the move of a volume. Proxies hold its requests meanwhile, and limit the time
 // themselves. A gap begins in the version in which the last task drains, so no proxy learns of one without the other.
 
-// gapFormat is the level from which a node can decode a [wire.Gap].
-const gapFormat object.Format = 7
-
 // followGaps updates the gaps of the services whose tasks have changed. before is the previous snapshot, or nil.
 func (r *round) followGaps(before *store.Snapshot, keys []store.Key) {
 	services := map[string]bool{}

@@ -130,7 +130,7 @@ func (m *Machine) LeaveWithoutKey() (*identity.Keystore, error) {
 	if err := record.Discard(m.Dir.Join("containers")); err != nil {
 		return nil, err
 	}
-	for _, name := range []string{"raft", "tasks", "networks", "audit"} {
+	for _, name := range []string{"raft", "tasks", "networks", "networks-7", "audit"} {
 		if err := os.RemoveAll(m.Dir.Join(name)); err != nil {
 			return nil, err
 		}

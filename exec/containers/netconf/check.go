@@ -147,5 +147,8 @@ func (nc *Connector) Warnings(r *record.Container) (warnings []string) {
 	if len(r.Host.PortBindings) > 0 && len(all) > 0 && !slices.ContainsFunc(all, publishes) {
 		warnings = append(warnings, "Ports are published only while the container is on a bridge network that is not internal.")
 	}
+	if len(r.Private) > 0 {
+		warnings = append(warnings, "the container "+r.Private.Explain(r.Config.Labels))
+	}
 	return warnings
 }

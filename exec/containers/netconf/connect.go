@@ -118,6 +118,9 @@ func publishedPorts(r *record.Container) ([]endpoint.Port, error) {
 			}
 		}
 	}
+	for i, p := range ports {
+		ports[i].Private = p.Private || p.Protocol == mobynet.TCP && slices.Contains(r.Private, p.Container)
+	}
 	return ports, nil
 }
 

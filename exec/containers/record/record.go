@@ -21,6 +21,7 @@ import (
 	"skep/exec/runspec"
 	"skep/exec/volumes"
 	"skep/net/endpoint"
+	"skep/store/datastore"
 	"skep/store/errkind"
 	"skep/store/labelspec"
 )
@@ -44,6 +45,9 @@ type Container struct {
 	// PublishesIPv6 opens its ports without an address on IPv6, too. It is set for every new container. A stored record
 	// without it stays so, because an upgrade must open no port.
 	PublishesIPv6 bool `json:",omitempty"`
+	// Private has the ports of Host that accept only private sources. It is chosen when the container is created, because
+	// an upgrade must close no port.
+	Private datastore.Private `json:",omitempty"`
 	// IsGraceChosen is set if a task's service has a stop_grace_period. Extra.StopGrace does not show that, because 1.2.0
 	// stores [DefaultGrace] for a service without one.
 	IsGraceChosen bool `json:",omitempty"`

@@ -92,6 +92,14 @@ func TestMake_ChoosesTheDataThatIsInUse(t *testing.T) {
 	}
 }
 
+func TestMake_NotesAPortThatBecomesPrivate(t *testing.T) {
+	in := sample()
+	db(&in).EndpointSpec = &swarm.EndpointSpec{Ports: []swarm.PortConfig{{PublishedPort: 15432, TargetPort: 5432}}}
+	if got := strings.Join(Make(in).Groups[0].Notes, "\n"); !strings.Contains(got, "add the label skep.public-ports=5432") {
+		t.Errorf("the notes are %q", got)
+	}
+}
+
 func TestMake_RefusesByName(t *testing.T) {
 	for want, change := range map[string]func(*Input){
 		"volume pg is on a (50B), b (50B): each node has its own data, so choose": func(in *Input) { addTask(in, "db", "id-b") },

@@ -15,6 +15,7 @@ import (
 
 	"skep/exec/logconfig"
 	"skep/store/cron"
+	"skep/store/datastore"
 	"skep/store/object"
 )
 
@@ -41,6 +42,9 @@ func (g *Group) checkService(in Input, s swarm.Service) {
 	ports := cmp.Or(s.Spec.EndpointSpec, &swarm.EndpointSpec{}).Ports
 	if slices.ContainsFunc(ports, func(p swarm.PortConfig) bool { return p.PublishedPort == 0 }) {
 		g.note("service %s has an automatically assigned published port, which may be different in Skep", name)
+	}
+	if private := datastore.Private(nil).Missing(&s.Spec); len(private) > 0 {
+		g.note("in Skep, service %s %s", name, private.Explain(s.Spec.Labels))
 	}
 	if len(ports) > 0 && in.remote() {
 		g.note("the ports of service %s will be published at the addresses of the new machines: point its clients there", name)

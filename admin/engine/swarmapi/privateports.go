@@ -1,0 +1,48 @@
+package swarmapi
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+
+	"skep/admin/engine/pipeline"
+	"skep/store"
+	"skep/store/datastore"
+	"skep/store/object"
+	"skep/store/warning"
+)
+
+// privatePortsStep refuses a private port while a manager that would open it to anyone may become the leader. The
+// transaction would refuse it too, but without naming the port, and only after a release has begun.
+func privatePortsStep() pipeline.Step {
+	return pipeline.Step{For: pipeline.NewSpec, Check: func(_ context.Context, c *pipeline.Change) error {
+		private := privatePorts(c)
+		if len(private) == 0 {
+			return nil
+		}
+		if err := store.Begin(c.State).Require(object.Needs(object.Service{Private: private})); err != nil {
+			return fmt.Errorf("service %s publishes a port that must be private: %w. Until then, publish it at 127.0.0.1, or make it public with the label %s",
+				c.Spec.Name, err, private.Label(c.Spec.Labels))
+		}
+		return nil
+	}}
+}
+
+// privatePorts returns the ports that accept only private sources after a change.
+func privatePorts(c *pipeline.Change) datastore.Private {
+	old := cmp.Or(c.Old, &object.Service{})
+	if c.Is(pipeline.Rollback) {
+		return old.PreviousPrivate
+	}
+	return old.Private.After(&old.Spec, c.Spec)
+}
+
+// privateWarnings tells of those ports, and names the label that makes them public.
+func privateWarnings(c *pipeline.Change) warning.List {
+	private := privatePorts(c)
+	if len(private) == 0 || onHostNetwork(*c.Spec) {
+		return nil
+	}
+	return warning.List{warning.Once(warning.PortsPrivate, c.Spec.Name+" "+private.Label(nil),
+		"service %s %s (in a Compose file, below deploy.labels)", c.Spec.Name, private.Explain(c.Spec.Labels))}
+}
