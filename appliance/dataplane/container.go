@@ -170,7 +170,7 @@ func followed(e endpoint.Endpoint) bool { return len(e.Overlays) > 0 || needsDNS
 
 // dnsClient returns the endpoint's configuration for net/dns.
 func dnsClient(e endpoint.Endpoint, namespace string, search []string) dns.Client {
-	c := dns.Client{ID: e.ID, Namespace: namespace, Internal: e.Internal || e.Network == endpoint.OnlyLocals, Search: search}
+	c := dns.Client{ID: e.ID, Namespace: namespace, Internal: e.Internal || e.Network == endpoint.OnlyLocals, Search: search, Service: e.Service}
 	for _, l := range e.Locals {
 		c.Networks, c.Internal = append(c.Networks, l.Network), c.Internal && l.Internal
 	}

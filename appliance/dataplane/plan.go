@@ -168,7 +168,7 @@ func (d *desired) overlays() []*overlay.Network {
 
 // names returns the configuration for net/dns.
 func (d *desired) names() dns.State {
-	s := dns.State{Version: d.version(), Networks: map[string]*dns.Network{}}
+	s := dns.State{Version: d.version(), Networks: map[string]*dns.Network{}, Stacks: d.input.stacks()}
 	for id, n := range d.networks {
 		if n.names != nil {
 			s.Networks[id] = n.names

@@ -164,7 +164,7 @@ func (k *keeper) resolver() func(context.Context) error {
 		// No answer is better than a wrong "no such name": clients ask again.
 		return func(context.Context) error { return err }
 	}
-	r.Set(dns.State{Networks: names.Swarm})
+	r.Set(dns.State{Networks: names.Swarm, Stacks: names.Stacks})
 	r.SetLocal(names.Local)
 	for _, m := range k.servers {
 		_ = m.adopt(r) // the others are served all the same

@@ -74,7 +74,7 @@ func (l *Link) TakeOver() error {
 	}
 	r := l.cfg.Resolver()
 	if names, err := loadNames(l.cfg.RunDir); err == nil {
-		r.Set(dns.State{Networks: names.Swarm})
+		r.Set(dns.State{Networks: names.Swarm, Stacks: names.Stacks})
 	}
 	for {
 		m, receiveErr := receive(conn)

@@ -11,8 +11,8 @@ import (
 )
 
 // EdgeFact is a fact about the ways into the swarm from outside: the proxy, the relay for IPv6, bound
-// ports and floating addresses. Its key is ID, and exactly one of the pointers is set. Only nodes that run the
-// proxy are sent Proxy, Routes, Certificate, Challenge and Gap.
+// ports and floating addresses. [Member] is one too, because it belongs to no network. Its key is ID, and exactly one of
+// the pointers is set. Only nodes that run the proxy are sent Proxy, Routes, Certificate, Challenge and Gap.
 type EdgeFact struct {
 	ID          string         `cbor:"1,keyasint,omitempty"`
 	Proxy       *Proxy         `cbor:"2,keyasint,omitempty"`
@@ -24,10 +24,11 @@ type EdgeFact struct {
 	Bound       *Bound         `cbor:"8,keyasint,omitempty"`
 	Gap         *Gap           `cbor:"9,keyasint,omitempty"`
 	Private     *Private       `cbor:"10,keyasint,omitempty" format:"7"`
+	Member      *Member        `cbor:"11,keyasint,omitempty" format:"7"`
 }
 
 // IsNew reports whether the fact describes a service in a way that 1.2.0 cannot decode.
-func (f *EdgeFact) IsNew() bool { return f.Private != nil }
+func (f *EdgeFact) IsNew() bool { return f.Private != nil || f.Member != nil }
 
 // Private has the TCP ports of a service in the routing mesh that accept only private sources. They are missing from
 // [NetworkService.Published] and from [Bound], so a node that is sent no such facts does not publish them.
@@ -35,6 +36,15 @@ type Private struct {
 	Service string `cbor:"1,keyasint,omitempty"`
 	// Ports has each port once for each of its addresses, or once without an address.
 	Ports []labelspec.Binding `cbor:"2,keyasint,omitempty"`
+}
+
+// Member says that a service belongs to a stack. A node needs it even if it has none of the service's networks: in the
+// stack's containers, Names must not resolve to anything outside the stack.
+type Member struct {
+	Service string `cbor:"1,keyasint,omitempty"`
+	Stack   string `cbor:"2,keyasint,omitempty"`
+	// Names are the service's DNS names on any network, whether or not it has a task.
+	Names []string `cbor:"3,keyasint,omitempty"`
 }
 
 // Relay says that the published ports of a service answer on IPv6.

@@ -15,6 +15,7 @@ type view struct {
 	// search is set if the client has search domains.
 	search bool
 	links  map[string]string
+	stack  ownStack
 }
 
 // answer returns the answer, with at most limit bytes. It returns nil if the
@@ -49,7 +50,11 @@ func (v *view) answer(q *query, limit int) []byte {
 // records of the first network that has addresses of the queried kind. known is set if
 // any network has the name.
 func (v *view) find(name []byte, kind uint16) (r *records, known bool) {
-	for _, x := range v.networks {
+	networks := v.networks
+	if v.stack.owns(name) {
+		networks = v.stack.networks()
+	}
+	for _, x := range networks {
 		r := x.find(name)
 		if r.has(kind) {
 			return r, true

@@ -21,6 +21,9 @@ type Client struct {
 	// Networks are the IDs of its networks. If several have a name, the first one
 	// answers.
 	Networks []string
+	// Service is the ID of a task's service. If a [Stack] has that, the stack's names resolve only to the stack's services,
+	// in whatever order the networks are, and also while those services have no task.
+	Service string `json:",omitempty"`
 	// Links are names by alias. For this container, an alias resolves as its name does.
 	Links map[string]string
 	// Search are the search domains of its resolv.conf.

@@ -10,8 +10,11 @@ import (
 	"syscall"
 )
 
-// Names are all networks that a Resolver knows, by ID.
-type Names struct{ Swarm, Local map[string]*Network }
+// Names are all networks that a Resolver knows, by ID, and the stacks.
+type Names struct {
+	Swarm, Local map[string]*Network
+	Stacks       map[string]Stack `json:",omitempty"`
+}
 
 // Names returns the current names. They must not be changed.
 func (r *Resolver) Names() Names {
@@ -23,7 +26,7 @@ func (r *Resolver) Names() Names {
 		return out
 	}
 	s := r.state.Load()
-	return Names{Swarm: networks(s.networks), Local: networks(s.local)}
+	return Names{Swarm: networks(s.networks), Local: networks(s.local), Stacks: s.stacks}
 }
 
 // Handover is what another process needs, beside the sockets, to serve a container.

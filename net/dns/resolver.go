@@ -20,6 +20,8 @@
 //     long as the State has the endpoint, unless a service has the same name.
 //   - All of these also resolve with the network's name behind them, and addresses
 //     resolve to names.
+//   - In a container of a stack, a name of one of the stack's services resolves to nothing
+//     outside the stack. With a network's name behind it, it means the same to everybody.
 //
 // A known name is never forwarded, even if it has no address of the queried family.
 // Nor are tasks.<one label>, reverse queries for the container's networks, and names
@@ -103,12 +105,14 @@ type state struct {
 	version uint64
 	// networks are the swarm's, and local the node's own.
 	networks, local map[string]indexedNetwork
+	stacks          map[string]Stack
 }
 
 // indexedNetwork is a network with its index, which is made when it is first used.
 type indexedNetwork struct {
 	from  *Network
 	index func() *index
+	parts *stackIndexes
 }
 
 // Set sets the names on the swarm's networks.
@@ -117,6 +121,7 @@ func (r *Resolver) Set(s State) {
 	defer r.mu.Unlock()
 	next := *r.state.Load()
 	next.version, next.networks = s.Version, reindex(next.networks, s.Networks)
+	next.stacks = s.Stacks
 	r.state.Store(&next)
 	r.cfg.Changed()
 }
@@ -137,7 +142,7 @@ func reindex(now map[string]indexedNetwork, networks map[string]*Network) map[st
 	for id, n := range networks {
 		a := now[id]
 		if a.from != n {
-			a = indexedNetwork{n, sync.OnceValue(func() *index { return newIndex(n) })}
+			a = indexedNetwork{n, sync.OnceValue(func() *index { return newIndex(n) }), &stackIndexes{byStack: map[string]stackIndex{}}}
 		}
 		next[id] = a
 	}

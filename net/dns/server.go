@@ -51,6 +51,7 @@ func (s *server) current() *view {
 			v.view.networks = append(v.view.networks, a.index())
 		}
 	}
+	v.view.stack = st.stackOf(c)
 	s.view.Store(v)
 	return &v.view
 }

@@ -12,6 +12,16 @@ type State struct {
 	// Networks are by ID. The index of a *Network is kept as long as the pointer stays
 	// the same. So an unchanged network should keep its pointer.
 	Networks map[string]*Network
+	// Stacks are by name.
+	Stacks map[string]Stack
+}
+
+// Stack is a group of services that owns its names. See [Client.Service].
+type Stack struct {
+	// Services are their IDs.
+	Services []string
+	// Names are their names and aliases on all networks.
+	Names []string
 }
 
 // Network has the names on a network. They are compared without regard to case.

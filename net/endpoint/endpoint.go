@@ -35,6 +35,8 @@ type Endpoint struct {
 	// DNS configures the resolver of an endpoint on networks with names; nil means the
 	// node's own configuration.
 	DNS *ResolverConfig `json:",omitempty"`
+	// Service is the ID of a task's service. It tells the resolver which stack the task is in.
+	Service string `json:",omitempty"`
 }
 
 // Overlay attaches an endpoint to a network of the swarm, with the allocated addresses.

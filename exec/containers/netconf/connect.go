@@ -15,8 +15,11 @@ import (
 	"skep/store/errkind"
 )
 
-// taskLabel is the label of containers that run a service's task.
-const taskLabel = "com.docker.swarm.task.id"
+// The labels of containers that run a service's task.
+const (
+	taskLabel    = "com.docker.swarm.task.id"
+	serviceLabel = "com.docker.swarm.service.id"
+)
 
 // Connect makes the container's network namespace and connects it to its networks.
 func (nc *Connector) Connect(ctx context.Context, r *record.Container) (endpoint.Attachment, error) {
@@ -62,6 +65,7 @@ func (nc *Connector) endpoint(r *record.Container, standalone []endpoint.Overlay
 		return endpoint.Endpoint{}, err
 	}
 	ep := endpoint.Endpoint{ID: r.ID, Network: endpoint.OnlyLocals, Ports: ports, Overlays: slices.Concat(r.Extra.Overlays, standalone)}
+	ep.Service = r.Config.Labels[serviceLabel]
 	chosen := nc.networksOf(r)
 	switch {
 	case r.Host.NetworkMode.IsHost(), r.Host.NetworkMode.IsNone() && !r.Disconnected:
