@@ -62,7 +62,9 @@ func (a *Attach) amend(ctx context.Context, old, next *record) error {
 		err = a.save(next)
 	}
 	if err != nil {
-		err = errors.Join(err, a.remover.unplug(ctx, path, next.devicesBeyond(old)), link.Within(path, func() error { return route(next, old) }))
+		err = errors.Join(err, a.remover.unplug(ctx, path, next.devicesBeyond(old)), link.Within(path, func() error {
+			return errors.Join(route(next, old), a.bridge.limitToReplies(next, old))
+		}))
 		a.unreserve(next, old)
 		return err
 	}

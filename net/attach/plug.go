@@ -17,6 +17,9 @@ import (
 // plug makes the devices that next has and old has not, and sets the default routes. The
 // thread is in the container's namespace.
 func (a *Attach) plug(old, next *record, hairpin bool) error {
+	if err := a.bridge.limitToReplies(old, next); err != nil {
+		return err
+	}
 	for _, d := range next.devicesBeyond(old) {
 		l := localOn(next.Requested, d.Network)
 		if err := a.addDevice(d, l, hairpin); err != nil {

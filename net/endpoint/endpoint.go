@@ -30,7 +30,7 @@ type Endpoint struct {
 	// Overlays are the networks of the swarm, in the order of their devices.
 	Overlays []Overlay `json:",omitempty"`
 	// Internal means no access to other networks: there is no device on the bridge,
-	// unless ports are published by it.
+	// unless ports are published by it, and then it carries only replies.
 	Internal bool `json:",omitempty"`
 	// DNS configures the resolver of an endpoint on networks with names; nil means the
 	// node's own configuration.
