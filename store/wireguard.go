@@ -2,6 +2,7 @@ package store
 
 import (
 	"cmp"
+	"fmt"
 	"net/netip"
 	"strings"
 
@@ -40,25 +41,45 @@ func tunnelAddr(n *object.Node) netip.Addr {
 	return tunnel.Address(n.Slot)
 }
 
-// SetWireGuard turns WireGuard on or off for the whole swarm. It refuses if a node could not follow the change, and
-// would be cut off from the others.
-func (tx *Tx) SetWireGuard(on bool) error {
+// EncryptFor turns WireGuard on if a node is about to get traffic at a public address, unless a user has turned it off.
+// After an error the node must not be admitted at that address. node is its ID, and it is no longer away.
+func (tx *Tx) EncryptFor(a netip.Addr, node string) error {
+	c := tx.cluster()
+	if c == nil || c.WireGuard || c.WireGuardDeclined || !tunnel.IsPublic(a) {
+		return nil
+	}
+	if err := tx.setWireGuard(true, node); err != nil {
+		return fmt.Errorf("the address %s is public, so the swarm has to turn WireGuard on, and cannot: %w. "+
+			"To send unencrypted traffic instead, run 'skep swarm update --wireguard=false' on a manager", a, err)
+	}
+	return nil
+}
+
+// SetWireGuard turns WireGuard on or off for the whole swarm, where it then stays. It refuses if a node could not
+// follow the change, and would be cut off from the others.
+func (tx *Tx) SetWireGuard(on bool) error { return tx.setWireGuard(on, "") }
+
+func (tx *Tx) setWireGuard(on bool, returned string) error {
 	if tx.cluster() == nil {
 		return errkind.Errorf(errdefs.ErrUnavailable, "the swarm has not been created yet")
 	}
-	if tx.cluster().WireGuard == on {
+	c := object.Copy(tx.cluster())
+	wasOn, wasDeclined := c.WireGuard, c.WireGuardDeclined
+	c.WireGuard, c.WireGuardDeclined = on, !on
+	if wasOn == on {
+		if wasDeclined != c.WireGuardDeclined {
+			tx.Update(c)
+		}
 		return nil
 	}
 	for n := range tx.base.Nodes.All() {
 		// The node's containers run, but Skep does not, so it would stay in the old mode. Their traffic would be sent in
 		// the clear, or their volume leases could no longer be renewed.
-		if n.Away() {
+		if n.Away() && n.ID != returned {
 			return errkind.Errorf(errdefs.ErrFailedPrecondition,
 				"Skep is stopped or locked on %s, whose containers would be cut off: start or unlock it first", cmp.Or(n.Description.Hostname, n.ID))
 		}
 	}
-	c := object.Copy(tx.cluster())
-	c.WireGuard = on
 	tx.Update(c)
 	if !on {
 		return nil

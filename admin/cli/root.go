@@ -133,7 +133,7 @@ func extend(root *cobra.Command, docker command.Cli) {
 	warnOfTakenPorts(find(root, "swarm init"), docker)
 	warnOfTakenPorts(find(root, "swarm join"), docker)
 	warnOfDrains(find(root, "node update"), docker)
-	addWireGuardFlag(find(root, "swarm init"), docker, "Send the traffic between nodes through WireGuard (default: if this node's address is public)")
+	addWireGuardFlag(find(root, "swarm init"), docker, "Send the traffic between nodes through WireGuard (default: once a node has a public address)")
 	addWireGuardFlag(find(root, "swarm update"), docker, "Send the traffic between nodes through WireGuard (true|false)")
 	multiplexDialStdio(find(root, "system dial-stdio"), docker)
 }

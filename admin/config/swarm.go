@@ -60,8 +60,8 @@ func (d *decoder) dataPath(p *DataPath) value {
 			value: integer(d, firstPort, lastPort, &p.Port),
 		},
 		{
-			name: "wireguard", effect: AtFirstSwarm, form: "true or false", byDefault: "true if the address is public",
-			help:  "Whether a swarm that this node creates has [WireGuard](wireguard.md) between its nodes.",
+			name: "wireguard", effect: AtFirstSwarm, form: "true or false", byDefault: "true once a node has a public address",
+			help:  "Whether a swarm that this node creates has [WireGuard](wireguard.md) between its nodes. With `false`, it also stays off when a node with a public address joins.",
 			value: d.optionalBoolean(&p.WireGuard),
 		},
 	})

@@ -12,7 +12,6 @@ import (
 	"skep/appliance/membership/address"
 	"skep/appliance/membership/managerrole"
 	"skep/pki/identity"
-	"skep/store/tunnel"
 )
 
 // entrance writes the node into a swarm that it founds, joins or restores, and takes that off the disk again.
@@ -60,11 +59,7 @@ func (e *entrance) found(req swarm.InitRequest) error {
 	if err != nil {
 		return err
 	}
-	wireGuard := tunnel.IsPublic(addr.DataPath)
-	if chosen := e.cfg.File.DataPath.WireGuard; chosen != nil {
-		wireGuard = *chosen
-	}
-	id, err := managerrole.NewSwarm(req, e.describe(swarm.TLSInfo{}), addr, wireGuard, time.Now())
+	id, err := managerrole.NewSwarm(req, e.describe(swarm.TLSInfo{}), addr, e.cfg.File.DataPath.WireGuard, time.Now())
 	if err != nil {
 		return err
 	}

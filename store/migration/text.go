@@ -8,6 +8,7 @@ import "skep/store/object"
 //	Task.Served                the end of the status message: "started; serves: 80 9100 http-ok"
 //	Acknowledgement.Wording    Acknowledgement.What: "wording 2"
 //	StackVariables.Supplied    entries of StackVariables.Missing: ".env:USER,PASSWORD"
+//	Cluster.WireGuardDeclined  the swarm's label io.skep.wireguard-declined
 //	Volume.Defaults            the volume's label io.skep.protection: {"New":true}
 //	Volume.Stopped             the same label: {"Stopped":1}
 //	Backup.SameDisk            the same label: {"SameDisk":"ID"}
@@ -28,6 +29,7 @@ func Raise(o object.Object) {
 		}
 	case *object.Cluster:
 		RaiseWordings(o.Acknowledged)
+		raiseDeclined(o)
 	case *object.Stack:
 		raiseSupplied(o.Variables)
 	case *object.Release:
@@ -54,6 +56,7 @@ func Lower(o object.Object, level object.Format) object.Object {
 	case *object.Cluster:
 		lowered := *o
 		lowered.Acknowledged = LowerWordings(o.Acknowledged)
+		lowerDeclined(&lowered)
 		return &lowered
 	case *object.Stack:
 		lowered := *o

@@ -80,6 +80,8 @@ type Cluster struct {
 	Acknowledged []Acknowledgement `cbor:"Accepted,omitempty"`
 	// WireGuard is set if the traffic between nodes goes through a tunnel.
 	WireGuard bool `cbor:",omitempty"`
+	// WireGuardDeclined is set if a user has turned WireGuard off. Otherwise a node with a public address turns it on.
+	WireGuardDeclined bool `cbor:",omitempty" format:"7" lowered:"text"`
 	// VolumeDefaults are the default options of swarm volumes.
 	VolumeDefaults map[string]string `cbor:",omitempty" format:"7"`
 }

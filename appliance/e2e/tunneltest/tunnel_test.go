@@ -98,6 +98,26 @@ func gossips(n *nodetest.Node) error {
 	})
 }
 
+func TestMode_TurnsOnForTheFirstPublicNode(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	r.Public = false
+	r.found("")
+	r.skep("network create -d overlay shop")
+	r.Public = true
+	w1 := r.Add(t, "w1", nodetest.Joiner)
+	r.manager.Shell(t, "ip route add "+w1.Addr.String()+" dev eth0")
+	w1.Shell(t, "ip route add "+r.manager.Addr.String()+" dev eth0")
+	w1.WriteToken(t, r.manager)
+	if frames := r.legible(func() {
+		w1.Start(t)
+		r.serve(w1, 8000)
+		r.awaitTraffic(w1)
+	}); frames > 0 {
+		t.Errorf("%d frames between the machines show a request or a page", frames)
+	}
+}
+
 func TestMode_ChangesWithoutRestartingATask(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)

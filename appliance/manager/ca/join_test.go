@@ -290,3 +290,27 @@ func (m *meddler) Propose(ctx context.Context, tx *store.Tx) (uint64, error) {
 	m.before()
 	return m.Local.Propose(ctx, tx)
 }
+
+func TestJoin_RefusesAPublicAddressWhileWireGuardCannotTurnOn(t *testing.T) {
+	s := newRealm(t, ca.Config{})
+	s.store.Write(t, func(tx *store.Tx) {
+		away := &object.Node{}
+		away.ID, away.Status.State = "w1", swarm.NodeStateDisconnected
+		tx.Create(away)
+	})
+	joinAs := func(addr string) error {
+		csr, _ := newCSR(t)
+		_, err := s.ca.Join(t.Context(), somewhere, &wire.JoinRequest{Token: s.cluster().JoinTokens.Worker, CSR: csr, Addr: addr})
+		return err
+	}
+	if err := joinAs("203.0.113.9:2377"); !errdefs.IsFailedPrecondition(err) || s.store.Snapshot().Nodes.Len() != 2 {
+		t.Errorf("a public node: %v", err)
+	}
+	if err := joinAs("10.0.0.9:2377"); err != nil {
+		t.Errorf("a private node: %v", err)
+	}
+	s.store.Write(t, func(tx *store.Tx) { _ = tx.SetWireGuard(false) }) // the next join shows a failure
+	if err := joinAs("203.0.113.9:2377"); err != nil {
+		t.Errorf("a public node, after the user has turned WireGuard off: %v", err)
+	}
+}

@@ -19,7 +19,7 @@ import (
 func (w *world) encrypt(nodes ...string) {
 	w.Helper()
 	w.store.Write(w.T, func(tx *store.Tx) {
-		tx.Create(&object.Cluster{ID: "c", IPsecKeys: object.KeyRing{Version: 3, Keys: [][]byte{[]byte("key")}}})
+		tx.Create(&object.Cluster{ID: "c", WireGuardDeclined: true, IPsecKeys: object.KeyRing{Version: 3, Keys: [][]byte{[]byte("key")}}})
 		n := &object.Network{VNI: 4096}
 		n.ID, n.Spec.Name = "net", "net"
 		n.Spec.DriverConfiguration = &swarm.Driver{Name: "overlay", Options: map[string]string{object.OptionEncrypted: ""}}

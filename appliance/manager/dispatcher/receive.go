@@ -1,6 +1,7 @@
 package dispatcher
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"time"
@@ -15,13 +16,13 @@ import (
 // receiveLoop handles the node's messages until the session ends. Decoding grows its stack to
 // 16 KiB. Go halves that again only if the wait for a message takes less than 3 KiB of it, so the
 // functions from the port to here have few variables.
-func (t *term) receiveLoop(s *session) error {
+func (t *term) receiveLoop(ctx context.Context, s *session) error {
 	for {
 		// A node learns of a shorter period only with its next heartbeat.
 		p := max(t.period(), defaultPeriod, time.Duration(s.period.Load()))
 		m, err := s.conn.Receive(missedHeartbeats * (p + p/jitter))
 		if err == nil {
-			err = t.handle(s, m)
+			err = t.handle(ctx, s, m)
 		}
 		if err != nil {
 			return err
@@ -30,7 +31,7 @@ func (t *term) receiveLoop(s *session) error {
 }
 
 // handle returns an error if the message ends the session.
-func (t *term) handle(s *session, m *wire.Message) error {
+func (t *term) handle(ctx context.Context, s *session, m *wire.Message) error {
 	t.setHeard(s, time.Now())
 	t.logRejected(s, m.Prune())
 	switch {
@@ -38,7 +39,7 @@ func (t *term) handle(s *session, m *wire.Message) error {
 		t.setGossipKeys(s, m.Heartbeat.Keys)
 		s.queue(func(o *outbox) { o.heartbeat = true })
 	case m.Describe != nil:
-		return t.describe(s, m.Describe)
+		return t.describe(ctx, s, m.Describe)
 	case m.Leave != nil:
 		t.nodeLeft(s)
 		return errGone
@@ -59,7 +60,10 @@ func (t *term) handle(s *session, m *wire.Message) error {
 	return nil
 }
 
-func (t *term) describe(s *session, d *wire.Describe) error {
+func (t *term) describe(ctx context.Context, s *session, d *wire.Describe) error {
+	if err := t.encryptFor(ctx, s.node, d.DataPath); err != nil {
+		return err
+	}
 	t.mu.Lock()
 	s.replica = d.Replica
 	t.mu.Unlock()

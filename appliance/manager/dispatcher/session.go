@@ -141,7 +141,7 @@ func (t *term) serve(ctx context.Context, conn net.Conn, from pki.Node) error {
 		end:        end,
 		changed:    make(chan struct{}, 1),
 	}
-	if err := t.begin(s); err != nil {
+	if err := t.begin(ctx, s); err != nil {
 		return ended(err)
 	}
 	defer func() { t.unregister(s, time.Now()) }()
@@ -153,7 +153,7 @@ func (t *term) serve(ctx context.Context, conn net.Conn, from pki.Node) error {
 }
 
 // begin receives the node's hello, and registers or refuses the session.
-func (t *term) begin(s *session) error {
+func (t *term) begin(ctx context.Context, s *session) error {
 	m, err := s.conn.Receive(timeout)
 	if err != nil {
 		return err
@@ -168,6 +168,9 @@ func (t *term) begin(s *session) error {
 		s.replica, s.instance = m.Hello.Replica, m.Hello.Instance
 		s.format = object.FormatOf(&m.Hello.Description)
 		if err = t.checkVersion(s.node, &m.Hello.Description, time.Now()); err == nil {
+			err = t.encryptFor(ctx, s.node, m.Hello.DataPath)
+		}
+		if err == nil {
 			err = t.register(s, time.Now())
 		}
 	}
@@ -198,7 +201,7 @@ func (t *term) converse(ctx context.Context, s *session) {
 		}
 	})
 	s.queue(func(o *outbox) { o.swarm, o.nodes, o.networks, o.assign = true, true, true, true })
-	s.end(t.receiveLoop(s))
+	s.end(t.receiveLoop(ctx, s))
 	s.setSender(nil)
 	s.senders.Wait()
 }

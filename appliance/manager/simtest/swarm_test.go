@@ -87,7 +87,7 @@ func (s *swarmed) begin(t *testing.T) {
 	}
 	s.cluster = storetest.NewCluster(t, cfg)
 	s.write(func(tx *store.Tx) {
-		tx.Create(&object.Cluster{ID: "swarm"})
+		tx.Create(&object.Cluster{ID: "swarm", WireGuardDeclined: true})
 		tx.Create(storetest.Ingress())
 		for i := range secrets {
 			o := new(object.Secret)

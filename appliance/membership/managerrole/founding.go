@@ -16,6 +16,7 @@ import (
 	"skep/store/errkind"
 	"skep/store/ident"
 	"skep/store/object"
+	"skep/store/tunnel"
 )
 
 // Swarm's defaults.
@@ -36,14 +37,17 @@ type FoundingObjects struct {
 }
 
 // NewSwarm makes a new swarm: its certificate authority, its first node's identity and
-// its first objects.
-func NewSwarm(req swarm.InitRequest, d swarm.NodeDescription, at address.Set, wireGuard bool, now time.Time) (identity.State, error) {
+// its first objects. wireGuard is the user's choice, or nil.
+func NewSwarm(req swarm.InitRequest, d swarm.NodeDescription, at address.Set, wireGuard *bool, now time.Time) (identity.State, error) {
 	cluster, err := newCluster(req, now)
 	if err != nil {
 		return identity.State{}, err
 	}
 	cluster.Format = object.BaseFormat
-	cluster.WireGuard = wireGuard
+	cluster.WireGuard = tunnel.IsPublic(at.DataPath)
+	if wireGuard != nil {
+		cluster.WireGuard, cluster.WireGuardDeclined = *wireGuard, !*wireGuard
+	}
 	id := identity.State{ClusterID: cluster.ID, NodeID: ident.NewID(), Advertise: at.Advertise.String()}
 	id.RaftID = ident.NewID()
 	if err = issueFirst(&id, cluster, now); err != nil {

@@ -37,7 +37,7 @@ func TestClusterSpec_FillsInWhatIsNotAskedFor(t *testing.T) {
 
 func TestNewSwarm_HasANetworkForItsMesh(t *testing.T) {
 	req := swarm.InitRequest{DefaultAddrPool: []netip.Prefix{netip.MustParsePrefix("10.20.0.0/16"), netip.MustParsePrefix("10.30.7.7/20")}, SubnetSize: 26}
-	id, err := NewSwarm(req, swarm.NodeDescription{}, address.Set{}, false, time.Now())
+	id, err := NewSwarm(req, swarm.NodeDescription{}, address.Set{}, nil, time.Now())
 	if err != nil {
 		t.Fatal(err)
 	}
