@@ -165,22 +165,6 @@ func (s State) statusOf(r *object.Release, step *object.ReleaseStep) serviceStat
 	return status
 }
 
-// backendsListen reports whether a release updates services that a step depends on, and a new task of each listens.
-func (s State) backendsListen(r *object.Release, step *object.ReleaseStep) (hasAny bool) {
-	listens := func(t Task) bool { return t.runs() && t.UpToDate && len(t.Served.Ports) > 0 }
-	for _, name := range waitsFor(r.Stack, step.Spec) {
-		backend, live := r.Step(name), s.Service(name)
-		if backend == nil || live == nil || !backend.Changes() || live.JobStatus != nil {
-			continue
-		}
-		if backend.Unsent() || !slices.ContainsFunc(s.tasksOf(live), listens) {
-			return false
-		}
-		hasAny = true
-	}
-	return hasAny
-}
-
 // hasSpecOf reports whether a service has the spec of its step. Later changes to its [operations], such as scaling, are
 // ignored.
 func hasSpecOf(live *swarm.Service, step *object.ReleaseStep) bool {

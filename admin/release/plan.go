@@ -9,7 +9,6 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/admin/api"
-	"skep/store/datastore"
 	"skep/store/labelspec"
 	"skep/store/object"
 	"skep/store/rollout"
@@ -210,22 +209,9 @@ func (p *planner) markBystanders() {
 		case isRepeated:
 			step.Bystander = p.last.Step(step.Name).Bystander
 		default:
-			step.Bystander = !isUnproven(p.last, step.Name) && !p.isFront(step)
+			step.Bystander = !isUnproven(p.last, step.Name) && !p.now.isFront(p.Release, step)
 		}
 	}
-}
-
-// isFront reports whether an unchanged service has a working route, and depends on an application that the release
-// updates, as nginx does on gunicorn. Only its responses show whether the site works.
-func (p *planner) isFront(step *object.ReleaseStep) bool {
-	tasksOf := func(name string) []Task { return p.now.tasksOf(p.now.Service(name)) }
-	isUpdatedApp := func(name string) bool {
-		other := p.Release.Step(name)
-		isUpdated := other != nil && other.Action == object.StepUpdate && !object.IsJob(other.Spec.Mode)
-		return isUpdated && !slices.ContainsFunc(tasksOf(name), func(t Task) bool { return datastore.Listens(t.Served.Ports) })
-	}
-	respondsWell := func(t Task) bool { return t.runs() && t.Served.Response == object.RespondsWell }
-	return slices.ContainsFunc(waitsFor(p.want.Stack, step.Spec), isUpdatedApp) && slices.ContainsFunc(tasksOf(step.Name), respondsWell)
 }
 
 // isUnproven reports whether a service was a part of the last release, and that has not succeeded.

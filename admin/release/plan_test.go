@@ -252,3 +252,23 @@ func TestRule11_AWebServerInFrontOfAChangedApplicationCounts(t *testing.T) {
 		}
 	}
 }
+
+func TestRule11_ASiteCountsForAnInternalServerWithoutDependsOn(t *testing.T) {
+	for name, tt := range map[string]struct {
+		ports   []uint16
+		options []option
+		counts  bool
+	}{
+		"an API":       {ports: []uint16{8000}, counts: true},
+		"a worker":     {},
+		"another site": {ports: []uint16{8000}, options: []option{withRoute}},
+	} {
+		site := specOf("site", "1")
+		now := stateOf(specOf("other", "1", tt.options...), site)
+		now.Tasks[0].Served.Ports, now.Tasks[1].Served.Response = tt.ports, object.RespondsWell
+		r := plan(succeeded(1, specOf("other", "1", tt.options...), site), now, specOf("other", "2", tt.options...), site).Release
+		if counts := !r.Step("s_site").Bystander; counts != tt.counts {
+			t.Errorf("%s: the site counts: %t", name, counts)
+		}
+	}
+}
