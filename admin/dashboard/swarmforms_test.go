@@ -33,7 +33,7 @@ func (s realSwarm) commandLine(b *browser) {
 	run("hi", "Creating service cli_one", "deploy", "-c", "-", "cli")
 	run("hi", "No service changes", "deploy", "-c", "-", "cli")
 	run("hi", "Nothing changes", "diff", "-c", "-", "cli")
-	run("ho", "~ Env.A: A=hi -> A=ho\n1 change.", "diff", "-c", "-", "cli")
+	run("ho", "~ Env.A: A=hi -> A=ho\n1 change.", "diff", "--show-values", "-c", "-", "cli")
 	b.open("Stacks", "cli")
 	b.see("details", file)
 
