@@ -46,13 +46,16 @@ func (ap *applier) setAddresses(in *input) {
 }
 
 // relays returns the published ports of some services, and those that have addresses of IPv6.
-func relays(mesh *localNetwork, services map[string]bool) (all []proxyconfig.Relay) {
+func relays(mesh *localNetwork, services map[string]bool, nodes []netip.Addr) (all []proxyconfig.Relay) {
 	for _, p := range mesh.published {
 		at := relayedAt(p.Addresses, services[p.Service])
 		if len(at) == 0 || p.Protocol != network.TCP && p.Protocol != network.UDP {
 			continue
 		}
 		r := proxyconfig.Relay{Service: mesh.spec.Services[p.Service].Name, UDP: p.Protocol == network.UDP, Port: p.Port}
+		if p.Private {
+			r.Private, r.Nodes = true, nodes
+		}
 		for _, b := range p.Backends {
 			if to := netip.AddrPortFrom(b.Address, b.Target); b.Draining {
 				r.Draining = append(r.Draining, to)

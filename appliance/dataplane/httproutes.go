@@ -56,7 +56,7 @@ func (d *desired) proxy() (c proxyconfig.Config) {
 	var endpointsOf map[string][]backendRecord
 	if mesh := d.network(d.meshID); mesh != nil {
 		endpointsOf = d.input.endpointsByService(mesh.spec)
-		c.Relays = relays(mesh, relayed)
+		c.Relays = relays(mesh, relayed, d.input.publicNodes())
 	}
 	slices.SortStableFunc(services, func(a, b *wire.ServiceRoutes) int { return cmp.Compare(a.Created, b.Created) })
 	for _, s := range services {

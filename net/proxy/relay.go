@@ -8,12 +8,14 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"skep/store/tunnel"
 )
 
 // relay is a published port with its connections or sessions. It lasts from one Config to the next.
 type relay struct {
 	mu      sync.Mutex
-	service string                  // guarded by mu
+	spec    Relay                   // guarded by mu
 	pool    *ConnPool               // guarded by mu
 	allowed map[netip.AddrPort]bool // guarded by mu
 	flows   map[*flow]bool          // guarded by mu
@@ -37,22 +39,22 @@ func followRelays(old map[Port]*relay, c *Config, change *BackendChange) map[Por
 		if next[p] = old[p]; next[p] == nil {
 			next[p] = &relay{flows: map[*flow]bool{}}
 		}
-		next[p].set(spec.Service, change.Pool(p.String(), spec.Backends), slices.Concat(spec.Backends, spec.Draining))
+		next[p].set(*spec, change.Pool(p.String(), spec.Backends))
 	}
 	for p, r := range old {
 		if next[p] == nil {
-			r.set("", nil, nil)
+			r.set(Relay{}, nil)
 		}
 	}
 	return next
 }
 
-func (r *relay) set(service string, pool *ConnPool, allowed []netip.AddrPort) {
+func (r *relay) set(spec Relay, pool *ConnPool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.service = service
+	r.spec = spec
 	r.pool, r.allowed = pool, map[netip.AddrPort]bool{}
-	for _, backend := range allowed {
+	for _, backend := range slices.Concat(spec.Backends, spec.Draining) {
 		r.allowed[backend] = true
 	}
 	for f := range r.flows {
@@ -72,6 +74,18 @@ func (r *relay) backends() *ConnPool {
 	return r.pool
 }
 
+// refuses reports whether a connection comes from a stranger, and the port is private. r may be nil.
+func (r *relay) refuses(c *conn) bool {
+	if r == nil {
+		return false
+	}
+	local, _ := c.TCPConn.LocalAddr().(*net.TCPAddr)
+	isOwn := local.AddrPort().Addr().Unmap().WithZone("") == c.peer
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.spec.Private && tunnel.IsPublic(c.peer) && !isOwn && !slices.Contains(r.spec.Nodes, c.peer)
+}
+
 // load returns the number of flows, and their service. r may be nil.
 func (r *relay) load() (flows int64, service string) {
 	if r == nil {
@@ -79,7 +93,7 @@ func (r *relay) load() (flows int64, service string) {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return int64(len(r.flows)), r.service
+	return int64(len(r.flows)), r.spec.Service
 }
 
 // add cuts the flow if its backend has left meanwhile.
@@ -100,6 +114,11 @@ func (r *relay) remove(f *flow) {
 
 func (s *Server) relayTCP(ctx context.Context, r *relay, c *conn) {
 	defer c.Close()
+	if r.refuses(c) {
+		s.journal.refuse(RefusedAddress)
+		reset(c.TCPConn)
+		return
+	}
 	if n, service := r.load(); s.state.Load().shared && s.exceedsShare(n) {
 		s.journal.turnAway(RefusedShare, service)
 		reset(c.TCPConn)

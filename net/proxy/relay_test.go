@@ -45,8 +45,9 @@ func TestRelay_PassesOnHalfClosesAndCutsWhatHasLeft(t *testing.T) {
 	pt.Await(t, "all are closed", func() bool { return s.Stats().Connections == 0 })
 }
 
-func TestRelay_RepliesFromTheAddressThatWasAsked(t *testing.T) {
-	for _, text := range []string{"fd00::1/128", "fd00::2/128"} {
+func addLocal(t *testing.T, addresses ...string) {
+	t.Helper()
+	for _, text := range addresses {
 		a := pt.Must(netlink.ParseAddr(text))
 		a.Flags = unix.IFA_F_NODAD
 		if err := netlink.AddrReplace(pt.Must(netlink.LinkByName("lo")), a); err != nil {
@@ -57,6 +58,33 @@ func TestRelay_RepliesFromTheAddressThatWasAsked(t *testing.T) {
 			return len(routes) > 0 && routes[0].Type == unix.RTN_LOCAL
 		})
 	}
+}
+
+func TestRelay_KeepsStrangersFromAPrivatePortWithoutThePacketFilter(t *testing.T) {
+	addLocal(t, "2001:db8::1/128", "2001:db8::2/128", "2001:db8::66/128", "fd00::1/128")
+	l := pt.Must(net.Listen("tcp", "127.0.0.1:0"))
+	defer l.Close()
+	go func() {
+		for c, err := l.Accept(); err == nil; c, err = l.Accept() {
+			fmt.Fprint(c, "rows")
+			_ = c.Close()
+		}
+	}()
+	backends, nodes := []netip.AddrPort{l.Addr().(*net.TCPAddr).AddrPort()}, []netip.Addr{netip.MustParseAddr("2001:db8::2")}
+	serve(t, proxy.Config{Relays: []proxy.Relay{{Port: 5432, Backends: backends, Private: true, Nodes: nodes}}})
+	for from, want := range map[string]string{"2001:db8::1": "rows", "2001:db8::2": "rows", "fd00::1": "rows", "2001:db8::66": ""} {
+		var got []byte
+		dialer := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(from)}}
+		if c, err := dialer.Dial("tcp", "[2001:db8::1]:5432"); err == nil { // the reset may come that early
+			got, _ = io.ReadAll(c)
+			_ = c.Close()
+		}
+		pt.Equal(t, from, string(got), want)
+	}
+}
+
+func TestRelay_RepliesFromTheAddressThatWasAsked(t *testing.T) {
+	addLocal(t, "fd00::1/128", "fd00::2/128")
 	backend := pt.Must(net.ListenPacket("udp", "127.0.0.1:0"))
 	defer backend.Close()
 	go func() {

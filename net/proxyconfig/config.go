@@ -65,6 +65,10 @@ type Relay struct {
 	Address netip.Addr `json:",omitzero"`
 	// Backends get new connections. Those to Draining ones go on, and all others are cut.
 	Backends, Draining []netip.AddrPort
+	// Private limits a TCP port to clients with private addresses, and to Nodes. The packet filter does that too, but the
+	// socket would be open whenever a firewall's reload has removed those rules.
+	Private bool         `json:",omitempty"`
+	Nodes   []netip.Addr `json:",omitempty"`
 }
 
 // Port is a port on all addresses of one family, or on one address of IPv6.
