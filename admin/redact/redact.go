@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"skep/store/labelspec"
+	"skep/store/object"
 )
 
 // Hidden replaces a value.
@@ -38,7 +39,7 @@ func kindOf(parent, key string) kind {
 	case "Env":
 		return variables
 	case "Command", "Args", "Cmd", "Entrypoint", "arguments", // "arguments" are those of an exec
-		"Test",                                // of a health check
+		"Test", "Output", // of a health check
 		"CreatedBy", "OnBuild", "Description", // instructions of a Dockerfile, in an image and in the build cache
 		labelspec.PreDeploy, labelspec.PostStart, labelspec.PreStop:
 		return whole
@@ -95,7 +96,11 @@ func value(name string, v any) {
 		}
 	case map[string]any:
 		for key, field := range v {
-			v[key] = hide(kindOf(name, key), field)
+			k := kindOf(name, key)
+			if _, isProgram := v["Args"]; isProgram && key == "Path" { // a whole command line, if its quotes were wrong
+				k = whole
+			}
+			v[key] = hide(k, field)
 			value(key, field)
 		}
 	}
@@ -103,9 +108,6 @@ func value(name string, v any) {
 
 // hide returns what is left of a field. It keeps the field's type, so that clients can still decode it.
 func hide(k kind, field any) any {
-	if k == visible {
-		return field
-	}
 	switch field := field.(type) {
 	case []any:
 		for i, item := range field {
@@ -125,12 +127,20 @@ func hideText(k kind, text string) string {
 		return hideAfter(text, "=")
 	case k == action && strings.HasPrefix(text, "exec_"):
 		return hideAfter(text, ": ")
-	case k == action:
-		return text
+	case k == action, k == visible:
+		return withoutQuotes(text)
 	case k == binary:
 		return base64.StdEncoding.EncodeToString([]byte(Hidden))
 	}
 	return Hidden
+}
+
+// withoutQuotes ends an error where it begins to quote a command, or the output of a health check.
+func withoutQuotes(text string) string {
+	for _, quote := range []string{`exec: "`, object.HealthCheckOutput} {
+		text = hideAfter(text, quote)
+	}
+	return text
 }
 
 func hideAfter(text, separator string) string {

@@ -28,6 +28,10 @@ func TestHandler_HidesValuesAndKeepsTheRest(t *testing.T) {
 		`{"Data":"kept","Spec":{"Data":"eA=="}}`:                `{"Data":"kept","Spec":{"Data":"Kioq"}}`,
 		`{"Action":"exec_start: psql x"}`:                       `{"Action":"exec_start: ***"}`,
 		`{"Action":"health_status: healthy"}`:                   `{"Action":"health_status: healthy"}`,
+		`{"Args":[],"Path":"a -p x"}`:                           `{"Args":[],"Path":"***"}`,
+		`{"Log":[{"Output":"x"}],"Path":"/"}`:                   `{"Log":[{"Output":"***"}],"Path":"/"}`,
+		`{"Details":["failed: exec: \"a -p x\": not found"]}`:   `{"Details":["failed: exec: \"***"]}`,
+		`{"Message":"its health check said: x"}`:                `{"Message":"its health check said: ***"}`,
 		`{"timeNano":1799214113123456789}`:                      `{"timeNano":1799214113123456789}`,
 	} {
 		if got := serve("application/json", sent); got != want+"\n" {

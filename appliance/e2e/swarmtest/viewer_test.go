@@ -28,7 +28,7 @@ const markedProject = `services:
     stop_grace_period: 1s
     command: [sh, -c, "sleep 1d; : ${COMMAND}"]
     environment: {A: "${PASSWORD}", B: hush-literal}
-    healthcheck: {test: [CMD, "true", hush-health], interval: 1s}
+    healthcheck: {test: [CMD, echo, hush-health], interval: 1s}
     post_start: [{command: ["true", hush-hook]}]
     configs: [settings]
     secrets: [key]
@@ -76,14 +76,17 @@ func TestViewer_FindsNoPasswordOnAnyRoute(t *testing.T) {
 		SKEP stack deploy shop
 		SKEP volume create -o type=cifs -o device=//127.0.0.1/a -o o=password=hush-volume own
 		SKEP run -d --init --name own -e A=hush-container localhost:1/app sh -c 'sleep 1d; : hush-program'
+		SKEP service create -d --no-resolve-image --name typo --restart-condition none localhost:1/app 'sleep hush-typo'
+		SKEP service create -d --no-resolve-image --name sick --init -l skep.health=report --health-cmd 'echo hush-output; false' --health-interval 100ms localhost:1/app sleep 1d
 		SKEP exec -d own sh -c 'sleep 1d; : hush-exec'
 		for role in viewer admin; do
 			SKEP credentials add $role --role $role --output $role.tar; mkdir $role; tar -C $role -xf $role.tar tls
 		done`, "SKEP", skep+" -H "+m1.Host()))
 
+	awaitPage(t, m1.API(), "http://skep/tasks", `exec: ..sleep hush-typo`, `said: hush-output`)
 	task := strings.Fields(docker.Run("service", "ps", "-q", "--no-trunc", "-f", "desired-state=running", "shop_db"))[0]
 	names := []string{
-		"shop", "shop_db", "shop_app", "shop_share", "shop_data", "shop_settings", "shop_key", "shop_default", "offsite", "own", "w1", task,
+		"shop", "shop_db", "shop_app", "shop_share", "shop_data", "shop_settings", "shop_key", "shop_default", "offsite", "own", "typo", "sick", "w1", task,
 		strings.TrimSpace(docker.Run("inspect", "-f", "{{.Status.ContainerStatus.ContainerID}}", task)),
 		strings.TrimSpace(docker.Run("container", "inspect", "-f", "{{index .ExecIDs 0}}", "own")),
 		"localhost:1/app/json", "localhost:1/app/history", "localhost:1/app/get",
@@ -94,7 +97,7 @@ func TestViewer_FindsNoPasswordOnAnyRoute(t *testing.T) {
 	}
 	// The search does reach them.
 	found := marksFound(t, clientOf(t, m1, filepath.Join(dir.path, "admin")), paths)
-	for place := range strings.FieldsSeq("variable command literal health hook migration entrypoint config dump restore share image argument volume container program exec") {
+	for place := range strings.FieldsSeq("variable command literal health hook migration entrypoint config dump restore share image argument volume container program exec typo output") {
 		if found["hush-"+place] == "" {
 			t.Errorf("an admin does not find hush-%s", place)
 		}
