@@ -38,8 +38,9 @@ type cachedView struct {
 // current returns the client's view of the current State.
 func (s *server) current() *view {
 	st, c := s.resolver.state.Load(), s.client.Load()
-	if v := s.view.Load(); v != nil && v.state == st && v.client == c {
-		return &v.view
+	last := s.view.Load()
+	if last != nil && last.state == st && last.client == c {
+		return &last.view
 	}
 	v := &cachedView{state: st, client: c, view: view{search: c.searches(), links: c.Links}}
 	for _, id := range c.Networks {
@@ -51,7 +52,10 @@ func (s *server) current() *view {
 			v.view.networks = append(v.view.networks, a.index())
 		}
 	}
-	v.view.stack = st.stackOf(c)
+	if last != nil {
+		v.view.stack = last.view.stack
+	}
+	v.view.stack = st.stackOf(c, v.view.stack)
 	s.view.Store(v)
 	return &v.view
 }

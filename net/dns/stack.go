@@ -14,22 +14,30 @@ import (
 
 // ownStack is what a client sees of its stack. The zero value owns no name.
 type ownStack struct {
+	name  string
+	stack Stack
 	names map[string]bool
 	// networks returns the client's networks without the services and containers of others.
 	networks func() []*index
 }
 
-func (st *state) stackOf(c *Client) ownStack {
+// stackOf returns a client's stack, with all names that it had before. The tasks of a removed stack still run for their
+// grace period, and that is when they flush their queues.
+func (st *state) stackOf(c *Client, before ownStack) ownStack {
 	for name, stack := range st.stacks {
 		if slices.Contains(stack.Services, c.Service) {
+			stack.Names = slices.Compact(slices.Sorted(slices.Values(slices.Concat(stack.Names, before.stack.Names))))
 			return st.own(name, stack, c.Networks)
 		}
+	}
+	if before.name != "" {
+		return st.own(before.name, before.stack, c.Networks)
 	}
 	return ownStack{}
 }
 
 func (st *state) own(stackName string, stack Stack, networks []string) ownStack {
-	own := ownStack{names: make(map[string]bool, len(stack.Names))}
+	own := ownStack{name: stackName, stack: stack, names: make(map[string]bool, len(stack.Names))}
 	for _, name := range stack.Names {
 		own.names[canonical(name)] = true
 	}
