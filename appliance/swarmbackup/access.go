@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"skep/store"
-	"skep/store/labelspec"
 	"skep/store/object"
 	"skep/store/volumes"
 )
@@ -22,13 +21,11 @@ type access [sha256.Size]byte
 
 func accessOf(s *store.Snapshot) access {
 	c := s.Cluster()
-	replaced := map[string]bool{} // secrets that have a newer version
+	secrets := map[string]bool{} // one that was replaced or removed may have leaked
 	for secret := range s.Secrets.All() {
-		if labelspec.FormerOf(secret.Spec.Annotations) != "" {
-			replaced[secret.ID] = true
-		}
+		secrets[secret.ID] = true
 	}
-	text, _ := json.Marshal([]any{c.Revoked, c.Access, c.JoinTokens, c.RootCA.Cert, c.UnlockKey, c.GossipKeys.Departures, replaced}) // plain data cannot fail
+	text, _ := json.Marshal([]any{c.Revoked, c.Access, c.JoinTokens, c.RootCA.Cert, c.UnlockKey, c.GossipKeys.Departures, secrets}) // plain data cannot fail
 	return sha256.Sum256(text)
 }
 

@@ -39,6 +39,9 @@ func TestSaver_FollowsVolumesAndTheSchedule(t *testing.T) {
 			secret := &object.Secret{}
 			secret.ID, secret.Spec.Name, secret.Spec.Data = "secret1", "offsite", target
 			tx.Create(secret)
+			authority := &object.Secret{}
+			authority.ID, authority.Spec.Name = "secret2", "authority"
+			tx.Create(authority)
 			tx.Create(&object.Volume{ID: "volume1", Name: "pg", Target: "offsite"})
 			if err := tx.Require(tx.Needs()); err != nil {
 				t.Fatal(err)
@@ -100,13 +103,18 @@ func TestSaver_FollowsVolumesAndTheSchedule(t *testing.T) {
 			expect("and only once", time.Minute, int64(5+i), "")
 		}
 		s.Write(t, func(tx *store.Tx) {
+			authority, _ := tx.Base().Secrets.Get("secret2")
+			tx.Delete(authority)
+		})
+		expect("after the removal of a secret", time.Second, 8, "")
+		s.Write(t, func(tx *store.Tx) {
 			b, _ := tx.Base().StateBackups.Get("offsite")
 			b = object.Copy(b)
 			b.Schedule = volumes.SwarmBackupOff
 			tx.Update(b)
 		})
 		changeVolume(backedUp)
-		expect("when it is off", 48*time.Hour, 7, "")
+		expect("when it is off", 48*time.Hour, 8, "")
 
 		changeVolume(func(v *object.Volume) { v.Target = "" })
 		synctest.Wait()
@@ -114,7 +122,7 @@ func TestSaver_FollowsVolumesAndTheSchedule(t *testing.T) {
 			t.Errorf("%d records are left", n)
 		}
 		file, passphrase, err := Targets{}.Fetch(t.Context(), target, "")
-		if err != nil || string(file) != "7 "+string(passphrase) || string(passphrase) != restictest.Password {
+		if err != nil || string(file) != "8 "+string(passphrase) || string(passphrase) != restictest.Password {
 			t.Errorf("fetched %q, %v", file, err)
 		}
 	})
