@@ -18,9 +18,10 @@ func TestHandles_OnlyIfTheSignalReachesAProgramThatReacts(t *testing.T) {
 		{script: `trap '' TERM; echo; read x`},
 		{script: `trap : INT; echo; read x`},
 		{script: `trap : TERM; echo; read x`, want: true},
-		{script: `sh -c 'trap : TERM; echo; read x'; :`},
-		{script: `sh -c 'trap : TERM; echo; read x'; :`, isInit: true, want: true},
-		{script: `sh -c 'trap "" TERM; echo; read x'; :`, isInit: true},
+		// Without the subshell, dash would use vfork, around which it blocks all signals for a moment.
+		{script: `(exec sh -c 'trap : TERM; echo; read x'); :`},
+		{script: `(exec sh -c 'trap : TERM; echo; read x'); :`, isInit: true, want: true},
+		{script: `(exec sh -c 'trap "" TERM; echo; read x'); :`, isInit: true},
 	} {
 		cmd := exec.CommandContext(t.Context(), "dash", "-c", tt.script)
 		in, _ := cmd.StdinPipe() // without the pipes, Start fails too
