@@ -95,13 +95,14 @@ func (n *Node) awaitSSH(tb testing.TB) {
 }
 
 // InstallDebian replaces the machine's disk with the server of packaging/host/testdata/server.sh, which has no Skep, and boots it.
-func (n *Node) InstallDebian(tb testing.TB, user *SSH) {
+// If there are packages, the server has them in place of ufw.
+func (n *Node) InstallDebian(tb testing.TB, user *SSH, packages ...string) {
 	tb.Helper()
 	top, err := needs.Top()
 	if err = errors.Join(err, os.RemoveAll(n.Path("debian"))); err != nil {
 		tb.Fatal(err)
 	}
-	runScript(tb, `"$@"`, top+"/packaging/host/testdata/server.sh", n.Path("debian"), n.Name, user.Dir+"/key")
+	runScript(tb, `"$@"`, append([]string{top + "/packaging/host/testdata/server.sh", n.Path("debian"), n.Name, user.Dir + "/key"}, packages...)...)
 	n.BootDebian(tb)
 }
 

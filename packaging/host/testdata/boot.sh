@@ -44,4 +44,7 @@ mount -t tmpfs tmpfs tmp
 mkdir -p old
 pivot_root . old
 umount -l /old
-exec env -i container=test PATH=/usr/sbin:/usr/bin:/sbin:/bin /lib/systemd/systemd --unit=multi-user.target
+# On a host with cgroup v1, the systemd of Debian 13 starts only if it is forced to.
+legacy=()
+[ -e /sys/fs/cgroup/cgroup.procs ] || legacy=(systemd.unified_cgroup_hierarchy=0 SYSTEMD_CGROUP_ENABLE_LEGACY_FORCE=1)
+exec env -i container=test PATH=/usr/sbin:/usr/bin:/sbin:/bin /lib/systemd/systemd --unit=multi-user.target "${legacy[@]}"
