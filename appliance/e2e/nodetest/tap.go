@@ -21,9 +21,14 @@ type Tap struct {
 const tapRoom = 64 << 20
 
 // OpenTap starts to record the frames of a machine. The caller closes the tap.
-func (s *Swarm) OpenTap(port string) (*Tap, error) {
+func (s *Swarm) OpenTap(port string) (*Tap, error) { return s.net.openTap(port) }
+
+// OpenPublicTap is [Swarm.OpenTap] for the public card of a rented machine.
+func (s *Swarm) OpenPublicTap(port string) (*Tap, error) { return s.internet.openTap(port) }
+
+func (s *netSwitch) openTap(port string) (*Tap, error) {
 	t := &Tap{fd: -1}
-	err := inside(s.net.ns, func() error {
+	err := inside(s.ns, func() error {
 		l, err := netlink.LinkByName(port)
 		if err != nil {
 			return err

@@ -54,10 +54,10 @@ func newRig(tb testing.TB) *rig {
 }
 
 // server boots a Debian without Skep. ssh knows it by its name, at its public address.
-func (r *rig) server(name string) *nodetest.Node {
+func (r *rig) server(name string, packages ...string) *nodetest.Node {
 	r.tb.Helper()
 	n := r.Add(r.tb, name, "")
-	n.InstallDebian(r.tb, r.ssh)
+	n.InstallDebian(r.tb, r.ssh, packages...)
 	r.ssh.Configure(r.tb, "Host "+name+"\nHostName "+n.Public().String())
 	return n
 }
@@ -146,6 +146,21 @@ func (r *rig) wantLogins(want int) {
 	if got := len(r.ssh.Logins()); got != want {
 		r.tb.Errorf("%d ssh logins; want %d", got, want)
 	}
+}
+
+// on returns a line that runs a script as root on a server.
+func on(n *nodetest.Node, script string) string {
+	return "ssh root@" + n.Name + " sh -e <<'END'\n" + script + "\nEND"
+}
+
+// image names a registry that refuses connections, so that no task waits for a pull.
+const image = "localhost:1/app"
+
+// loadImage gives a server busybox as [image].
+func (r *rig) loadImage(n *nodetest.Node) {
+	r.tb.Helper()
+	nodetest.BusyboxArchive(r.tb, r.laptop.Path("busybox.tar"))
+	r.run("ssh root@" + n.Name + " 'skep load -q && skep tag busybox " + image + "' <busybox.tar")
 }
 
 // deploySite deploys a site that needs neither a registry nor a CA, and visits it at a machine's public address.
