@@ -87,7 +87,7 @@ func (r *run) openFirewalls(ctx context.Context) error {
 		all = append(all, r.sourceAddress(ctx, m), r.routeSource(ctx, m))
 	}
 	for _, m := range r.machines {
-		bridge, err := m.blockedBridge(ctx)
+		bridge, err := r.bridgeToOpen(ctx, m)
 		if err == nil {
 			err = r.open(ctx, m, openings{
 				peers: peersOf(m.facts, all), bridge: bridge,
@@ -106,15 +106,43 @@ func (r *run) openFirewalls(ctx context.Context) error {
 	return nil
 }
 
-// blockedBridge returns the default bridge if the firewall keeps containers in, and otherwise "". Next to Docker they
-// already get out, and a rule for the bridge would make ufw close the published ports that work today.
-func (m *machine) blockedBridge(ctx context.Context) (string, error) {
-	var health object.NetworkHealth
-	if err := apiclient.Get(ctx, m.node.Client, "/skep/networks", &health); err != nil || health.Firewall == "" {
+// bridgeToOpen returns the default bridge if the firewall needs rules for it, and otherwise "".
+func (r *run) bridgeToOpen(ctx context.Context, m *machine) (string, error) {
+	if needed, err := r.needsBridgeRules(ctx, m); err != nil || !needed {
 		return "", err
 	}
 	bridge, err := m.node.Client.NetworkInspect(ctx, "bridge", client.NetworkInspectOptions{})
 	return bridge.Network.Options["com.docker.network.bridge.name"], err
+}
+
+// needsBridgeRules reports whether the firewall keeps containers in, or is a firewalld that leaves published ports open.
+// The rules also close published ports, so a node whose containers already get out, as next to Docker, keeps those in use.
+func (r *run) needsBridgeRules(ctx context.Context, m *machine) (bool, error) {
+	var health object.NetworkHealth
+	if err := apiclient.Get(ctx, m.node.Client, "/skep/networks", &health); err != nil {
+		return false, err
+	}
+	if health.Firewall != "" {
+		return true, nil
+	}
+	// Containers pass firewalld if the machine's card is in the default zone by name, where NetworkManager puts it.
+	if m.firewall(ctx) != firewalld {
+		return false, nil
+	}
+	return r.isUnused(ctx, m)
+}
+
+// isUnused reports whether no container or service can have a published port on a machine yet.
+func (r *run) isUnused(ctx context.Context, m *machine) (bool, error) {
+	containers, err := m.node.Client.ContainerList(ctx, client.ContainerListOptions{All: true})
+	if err != nil || len(containers.Items) > 0 {
+		return false, err
+	}
+	if m.plan.entry == nil {
+		return true, nil
+	}
+	services, err := r.swarm.manager.ServiceList(ctx, client.ServiceListOptions{})
+	return err == nil && len(services.Items) == 0, err
 }
 
 // logInToOthers reaches members that were not listed, whose firewalls must admit the new machines.
