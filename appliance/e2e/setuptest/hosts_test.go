@@ -33,7 +33,7 @@ netfilter-persistent save`
 	// useNetworkd has a file for all other Ethernet devices, which also matches those of containers.
 	useNetworkd = `cd /etc/systemd/network
 printf '[Match]\nName=eth0\n[Link]\nUnmanaged=yes\n' >10-private.network
-printf '[Match]\nName=eth1\n[Network]\nAddress=%s/24\nAddress=%s/64\nGateway=203.0.113.1\n' $v4 $v6 >10-public.network
+printf '[Match]\nName=eth1\n[Network]\nAddress=%s/24\nAddress=%s/64\nGateway=203.0.113.1\nIPv6AcceptRA=no\n' $v4 $v6 >10-public.network
 printf '[Match]\nType=ether\n[Network]\nDHCP=yes\n' >89-others.network
 systemctl -q enable --now systemd-networkd
 systemctl -q mask systemd-networkd-wait-online`
@@ -48,7 +48,7 @@ type host struct {
 	setup string
 	// restart restarts both programs, as an upgrade of their packages does.
 	restart string
-	// managed succeeds once the network manager has configured the public card.
+	// managed succeeds once the network manager has taken charge of the public card.
 	managed string
 }
 
@@ -61,7 +61,7 @@ var hosts = map[string]host{
 	"iptables,networkd": {
 		setup:   useIptables + "\n" + useNetworkd,
 		restart: "systemctl restart netfilter-persistent systemd-networkd",
-		managed: "/lib/systemd/systemd-networkd-wait-online -i eth1:routable",
+		managed: "networkctl status eth1 | grep 10-public.network",
 	},
 }
 
