@@ -132,7 +132,7 @@ lint: ## the linters of .golangci.yml, pinned; shellcheck, ESLint and tsc
 .PHONY: vulnerabilities
 vulnerabilities: ## known vulnerabilities in the Go code that Skep calls; it asks vuln.go.dev
 	packaging/scripts/need libseccomp-dev pkg-config
-	go run golang.org/x/vuln/cmd/govulncheck@v1.10.0 -tags "$$(cat packaging/scripts/tags)" . ./exec/reexec/runtime ./packaging/preinit
+	go run golang.org/x/vuln/cmd/govulncheck@v1.11.0 -tags "$$(cat packaging/scripts/tags)" . ./exec/reexec/runtime ./packaging/preinit
 
 fuzz: ## every fuzz target for FUZZTIME (10s)
 	.ci/fuzz

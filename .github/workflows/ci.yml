@@ -14,7 +14,7 @@ jobs:
     timeout-minutes: 90
     # The scripts install Debian's packages, and the tests make namespaces and cgroups.
     container:
-      image: golang:1.26-bookworm
+      image: golang:1.27-bookworm
       options: --privileged --init
       volumes: ["/tmp"] # an overlay cannot have its upper layer on the container's own
     steps:
@@ -22,4 +22,7 @@ jobs:
         with:
           fetch-depth: 0 # the tests of upgrades build the released commits
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 26
       - run: make ci

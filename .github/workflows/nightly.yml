@@ -12,7 +12,7 @@ jobs:
   vulnerabilities:
     runs-on: ubuntu-latest
     timeout-minutes: 30
-    container: golang:1.26-bookworm
+    container: golang:1.27-bookworm
     steps:
       - uses: actions/checkout@v4
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
@@ -36,7 +36,7 @@ jobs:
         part: ${{ fromJSON(needs.parts.outputs.names) }}
     runs-on: ubuntu-latest
     container: # as in ci.yml
-      image: golang:1.26-bookworm
+      image: golang:1.27-bookworm
       options: --privileged --init
       volumes: ["/tmp"]
     steps:
@@ -49,10 +49,6 @@ jobs:
         with:
           micromamba-binary-path: /usr/local/bin/micromamba
           init-shell: none
-      - if: matrix.part == 'newest-go'
-        run: |
-          version=$(go list -m -f '{{.Version}}' go@latest)
-          echo "NEWEST_GO=go$version" >>"$GITHUB_ENV"
       - run: make nightly
         env:
           PARTS: ${{ matrix.part }}

@@ -113,7 +113,7 @@ func newDeflaters(level int) *sync.Pool {
 func deflate(out *bytes.Buffer, b []byte, last bool) {
 	start := out.Len()
 	deflateWith(fastDeflaters, out, b, last)
-	// From Go 1.27 on, a block without repetitions is stored as it is, although base64 would shrink by a quarter.
+	// A block without repetitions is stored as it is, although base64 would shrink by a quarter.
 	if isStored := out.Len()-start >= len(b); isStored && len(b) >= minCompressed {
 		out.Truncate(start)
 		deflateWith(huffmanDeflaters, out, b, last)

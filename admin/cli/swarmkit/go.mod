@@ -1,3 +1,3 @@
 module github.com/moby/swarmkit/v2
 
-go 1.26
+go 1.27.0

@@ -1,3 +1,3 @@
 module go.opentelemetry.io/otel/exporters/otlp/otlpmetric/otlpmetricgrpc
 
-go 1.26
+go 1.27.0
