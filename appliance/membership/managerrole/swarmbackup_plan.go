@@ -8,6 +8,7 @@ import (
 	"skep/appliance/membership/address"
 	"skep/store"
 	"skep/store/object"
+	"skep/store/tunnel"
 )
 
 // indexGap is more changes than a swarm makes after its last backup.
@@ -50,6 +51,7 @@ func planRestore(snap *store.Snapshot, c *object.Cluster, self *object.Node, ind
 	}
 	tx := store.Begin(snap)
 	c.GossipKeys, c.IPsecKeys = ring(gossipKey), ring(ipsecKey)
+	c.WireGuard = c.WireGuard || !c.WireGuardDeclined && becomesPublic(snap, self)
 	tx.Update(c)
 	tx.Update(self)
 	for n := range snap.Nodes.All() {
@@ -78,4 +80,11 @@ func planRestore(snap *store.Snapshot, c *object.Cluster, self *object.Node, ind
 		}
 	}
 	return tx
+}
+
+// becomesPublic reports whether a manager with a private address is restored to a public one. The leader would not turn
+// WireGuard on for that, because the new address is stored before the node's first session.
+func becomesPublic(snap *store.Snapshot, self *object.Node) bool {
+	old, _ := snap.Nodes.Get(self.ID)
+	return tunnel.IsPublic(self.DataAddr()) && !tunnel.IsPublic(old.DataAddr())
 }

@@ -30,3 +30,26 @@ func TestPlanRestore_NoVolumeHasFailedOverFromTheNewMachine(t *testing.T) {
 		}
 	}
 }
+
+func TestPlanRestore_EncryptsTheTrafficOfAPublicAddress(t *testing.T) {
+	const private, public = "10.0.0.1", "203.0.113.1"
+	for _, tt := range []struct {
+		was, is          string
+		isDeclined, want bool
+	}{
+		{was: private, is: public, want: true},
+		{was: private, is: public, isDeclined: true},
+		{was: private, is: "10.0.0.2"},
+		{was: public, is: public}, // as the user of 1.2.0 has chosen
+	} {
+		s := storetest.New(t)
+		s.Write(t, func(tx *store.Tx) { tx.Create(&object.Cluster{ID: "swarm", WireGuardDeclined: tt.isDeclined}) })
+		s.Write(t, func(tx *store.Tx) { tx.Create(&object.Node{Node: swarm.Node{ID: "m1"}, DataPath: tt.was}) })
+		old, _ := s.Snapshot().Nodes.Get("m1")
+		self, cluster := object.Copy(old), object.Copy(s.Snapshot().Cluster())
+		self.DataPath = tt.is
+		if planRestore(s.Snapshot(), cluster, self, 100, time.Now(), nil, nil); cluster.WireGuard != tt.want {
+			t.Errorf("%+v: WireGuard is %t", tt, cluster.WireGuard)
+		}
+	}
+}
