@@ -17,7 +17,6 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
-	"time"
 
 	dockerconfig "github.com/docker/cli/cli/config"
 	"github.com/moby/moby/api/types/swarm"
@@ -137,14 +136,12 @@ func TestContext_TheMostRecentChoiceWinsForSkep(t *testing.T) {
 	for _, name := range []string{"laptop", "staging", "prod"} {
 		do("context create %s --docker host=unix:///%[1]s.sock", name)
 	}
-	dockerWrites := func(config string) {
-		earlier := time.Now().Add(-time.Minute) // file times are too coarse for the speed of a test
-		_ = os.Chtimes(filepath.Join(dir, "skep", ".current"), earlier, earlier)
-		if err := os.WriteFile(filepath.Join(dir, "config.json"), []byte(config), 0o600); err != nil {
+	// dockerUses does what "docker context use" does.
+	dockerUses := func(name string) {
+		if err := os.WriteFile(filepath.Join(dir, "config.json"), fmt.Appendf(nil, `{"currentContext":%q}`, name), 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
-	dockerUses := func(name string) { dockerWrites(fmt.Sprintf(`{"currentContext":%q}`, name)) }
 	expect := func(after, skep, docker string) {
 		t.Helper()
 		file, err := dockerconfig.Load(dir)
@@ -170,11 +167,6 @@ func TestContext_TheMostRecentChoiceWinsForSkep(t *testing.T) {
 	expect("docker's choice", "staging", "staging")
 	dockerUses("laptop")
 	expect("docker's return", "laptop", "laptop")
-	do("context use --skep-only prod")
-	dockerWrites(`{"currentContext":"laptop","auths":{"registry.test":{"auth":"YTpi"}}}`)
-	expect("a login", "prod", "laptop")
-	dockerWrites(`{"currentContext":"laptop","auths":{"registry.test":{"auth":"YTpi"}}}`)
-	expect("docker's switch away and back", "laptop", "laptop")
 	do("context use --skep-only prod")
 	do("context use laptop")
 	expect("a choice for both", "laptop", "laptop")

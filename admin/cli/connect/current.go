@@ -11,11 +11,9 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/docker/cli/cli/command"
 	dockerconfig "github.com/docker/cli/cli/config"
-	"github.com/docker/cli/cli/config/configfile"
 	"github.com/docker/cli/cli/context/store"
 	"github.com/docker/cli/cli/flags"
 	"github.com/moby/moby/client"
-	"github.com/opencontainers/go-digest"
 
 	"skep/store/durable"
 )
@@ -28,26 +26,6 @@ type choice struct {
 	Context string
 	// Docker is what docker's current context was at the time. If that has changed, it is the more recent choice.
 	Docker string
-	// Config is a digest of docker's configuration. If that file is written again with the same content, its context has
-	// been switched away and back: a login saves it only with a change.
-	Config digest.Digest
-}
-
-func newChoice(context string, docker *configfile.ConfigFile) choice {
-	text, _ := json.Marshal(docker) // plain data cannot fail
-	return choice{Context: context, Docker: docker.CurrentContext, Config: digest.FromBytes(text)}
-}
-
-func (c choice) save(configDir string) error {
-	path := choicePath(configDir)
-	text, _ := json.Marshal(c) // strings cannot fail
-	return errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), durable.ReplaceFile(path, text, 0o600))
-}
-
-func isNewer(path, than string) bool {
-	a, errA := os.Stat(path)
-	b, errB := os.Stat(than)
-	return errA == nil && errB == nil && a.ModTime().After(b.ModTime())
 }
 
 // choicePath cannot collide with the directory of a swarm, because no context's name begins with a dot.
@@ -55,7 +33,9 @@ func choicePath(configDir string) string { return filepath.Join(configDir, "skep
 
 // Choose makes a context the current one of skep, and leaves that of docker as it is. It tells the user.
 func Choose(cli command.Cli, name string) error {
-	if err := newChoice(name, cli.ConfigFile()).save(dockerconfig.Dir()); err != nil {
+	path := choicePath(dockerconfig.Dir())
+	text, _ := json.Marshal(choice{Context: name, Docker: cli.ConfigFile().CurrentContext}) // strings cannot fail
+	if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), durable.ReplaceFile(path, text, 0o600)); err != nil {
 		return fmt.Errorf("make %s the current context: %w", name, err)
 	}
 	fmt.Fprintf(cli.Out(), "The current context of skep is now %q. With docker, use 'docker --context %[1]s'.\n", name)
@@ -97,14 +77,9 @@ func ownContext(o *flags.ClientOptions) (string, error) {
 	}
 	_, err = store.New(filepath.Join(o.ConfigDir, "contexts"), command.DefaultContextStoreConfig()).GetMetadata(chosen.Context)
 	isRemoved := errdefs.IsNotFound(err) && chosen.Context != command.DefaultContextName
-	now := newChoice(chosen.Context, docker)
-	hasSwitchedBack := now == chosen && isNewer(docker.Filename, choicePath(o.ConfigDir))
-	if isRemoved || now.Docker != chosen.Docker || hasSwitchedBack {
+	if isRemoved || docker.CurrentContext != chosen.Docker {
 		_ = forget(o.ConfigDir) // so that it does not return with docker's former context. The directory may be read-only.
 		return "", nil
-	}
-	if now != chosen {
-		_ = now.save(o.ConfigDir) // after a login, for example
 	}
 	return chosen.Context, nil
 }
