@@ -135,9 +135,9 @@ func hideText(k kind, text string) string {
 	return Hidden
 }
 
-// withoutQuotes ends an error where it begins to quote a command, or the output of a health check.
+// withoutQuotes ends an error where it begins to quote a command, a variable, or the output of a health check.
 func withoutQuotes(text string) string {
-	for _, quote := range []string{`exec: "`, object.HealthCheckOutput} {
+	for _, quote := range []string{`exec: "`, `expanding env "`, object.HealthCheckOutput} {
 		text = hideAfter(text, quote)
 	}
 	return text

@@ -32,6 +32,7 @@ func TestHandler_HidesValuesAndKeepsTheRest(t *testing.T) {
 		`{"Log":[{"Output":"x"}],"Path":"/"}`:                   `{"Log":[{"Output":"***"}],"Path":"/"}`,
 		`{"Details":["failed: exec: \"a -p x\": not found"]}`:   `{"Details":["failed: exec: \"***"]}`,
 		`{"Message":"its health check said: x"}`:                `{"Message":"its health check said: ***"}`,
+		`{"Err":"expanding env \"A=x{{\": bad"}`:                `{"Err":"expanding env \"***"}`,
 		`{"timeNano":1799214113123456789}`:                      `{"timeNano":1799214113123456789}`,
 	} {
 		if got := serve("application/json", sent); got != want+"\n" {
