@@ -140,7 +140,7 @@ func TestDeploy_SaysOnceWhatItOpens(t *testing.T) {
 		"skep service rollback -d back":                               "port 8086/tcp",
 		"skep stack rollback --detach shop 1":                         "port 5432/tcp",
 		create + "--name hosted --replicas 0 --network host " + image: "each port that it listens on",
-		create + "--replicas 0 -p 9000-9019:9000-9019 " + image:       "port 9000/tcp and 19 more",
+		create + "--replicas 0 -p 9100-9119:9100-9119 " + image:       "port 9100/tcp and 19 more",
 		"skep create -p 8088-8089:80-81/udp busybox":                  "port 8088/udp, port 8089/udp .* 127.0.0.1:8088:80/udp",
 		"skep create -p 80 busybox":                                   "a random port for 80/tcp .* 127.0.0.1::80",
 		"skep create -P --expose 80 busybox":                          "each port that it exposes",
