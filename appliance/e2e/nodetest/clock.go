@@ -21,8 +21,8 @@ import (
 // that function loads the seconds, it jumps to its own branch for kernels without a vDSO, which is
 // replaced by the same load, an addition, and a jump back.
 const (
-	loadSeconds = "\x48\x8b\x44\x24\x10"                                     // MOVQ 16(SP), AX
-	withoutVDSO = "\x48\xc7\xc0\xe4\x00\x00\x00\x0f\x05\xbf\x01\x00\x00\x00" // clock_gettime; MOVL $1, DI
+	loadSeconds = "\x48\x8b\x44\x24\x10"                             // MOVQ 16(SP), AX
+	withoutVDSO = "\xb8\xe4\x00\x00\x00\x0f\x05\xbf\x01\x00\x00\x00" // clock_gettime; MOVL $1, DI
 	addToAX     = "\x48\x05"
 	jump        = "\xe9"
 )
