@@ -23,10 +23,22 @@ func waitsForPorts(t *object.Task) bool {
 	return waits && t.Status.State == swarm.TaskStateStarting
 }
 
-// givesErrors reports whether a task that replaces another responds to its node with server errors. While another task
-// does better, the proxies send it no visitors.
+// givesErrors reports whether a task that replaces another responds to its node with server errors, or has failed its
+// requests: that verdict replaces the node's report. While another task does better, the proxies send it no visitors.
 func givesErrors(t *object.Task) bool {
-	return t.Status.State == swarm.TaskStateRunning && t.Replaces != "" && t.Served.Response.IsError()
+	fails := t.Served.Response.IsError() || t.Reason == object.ReasonFailsRequests
+	return t.Status.State == swarm.TaskStateRunning && t.Replaces != "" && fails
+}
+
+// needsVisitorsToRecover reports whether a task has failed its requests and keeps running, because its update goes on
+// after failures. Only further requests can lift that verdict.
+func needsVisitorsToRecover(snap *store.Snapshot, t *object.Task) bool {
+	svc, ok := snap.Services.Get(t.ServiceID)
+	if t.Reason != object.ReasonFailsRequests || !ok {
+		return false
+	}
+	update := svc.Spec.UpdateConfig
+	return update != nil && (update.FailureAction == swarm.UpdateFailureActionContinue || update.MaxFailureRatio > 0)
 }
 
 // dependsOnOthers reports whether the endpoints of a task depend on the other tasks of its service.

@@ -29,6 +29,8 @@ func TestState_ATaskThatWaitsForItsPortsServesWhileNoOtherDoes(t *testing.T) {
 		n.Replaces, n.Served.Response = "other", response
 		return n
 	}
+	condemned := responding(object.RespondsWithError)
+	condemned.Explain(object.ReasonFailsRequests, "")
 	lacking := swarm.TaskStatus{Err: object.NotServing + "does not listen on port 81 yet"}
 	for _, step := range []struct {
 		name   string
@@ -44,6 +46,7 @@ func TestState_ATaskThatWaitsForItsPortsServesWhileNoOtherDoes(t *testing.T) {
 		{"it responds well", responding(object.RespondsWell), "active active"},
 		{"it responds with errors, and no other task runs", responding(object.RespondsWithError), "active active"},
 		{"another does", other(swarm.TaskStateRunning), "active prepared"},
+		{"it has failed, and is not stopped yet", condemned, "active prepared"},
 		{"it recovers", responding(object.RespondsWell), "active active"},
 	} {
 		w.put(step.change)
@@ -52,5 +55,12 @@ func TestState_ATaskThatWaitsForItsPortsServesWhileNoOtherDoes(t *testing.T) {
 		if got := fmt.Sprint(v.Networks["net"].Endpoints["next"].State, " ", v.Networks["ingress"].Endpoints["next"].State); got != step.want {
 			t.Errorf("%s: got %s, want %s", step.name, got, step.want)
 		}
+	}
+	goesOn := object.Copy(s)
+	goesOn.Spec.UpdateConfig = &swarm.UpdateConfig{FailureAction: swarm.UpdateFailureActionContinue}
+	w.put(goesOn, condemned)
+	w.follow()
+	if got := f.hear(t, w.state).Networks["ingress"].Endpoints["next"].State; got != "active" {
+		t.Errorf("a failed task that keeps running is %s", got)
 	}
 }
