@@ -150,10 +150,17 @@ func TestContext_TheMostRecentChoiceWinsForSkep(t *testing.T) {
 		}
 	}
 	dockerUses("laptop")
+	// The manual's CI job unpacks the program into the directory of the configuration.
+	if err := os.WriteFile(filepath.Join(dir, "skep"), nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
 	if got := do("context use --skep-only prod"); !strings.Contains(got.out, "'docker --context prod'") {
 		t.Errorf("got %+v", got)
 	}
 	expect("skep's own choice", "prod", "laptop")
+	if got := do("node add --name second --timeout 1ms ssh://root@127.0.0.1:1"); !strings.Contains(fmt.Sprint(got), "--timeout") {
+		t.Errorf("a second swarm does not get as far as its wrong timeout: %+v", got)
+	}
 	do("context use --skep-only typo")
 	expect("a typo", "prod", "laptop")
 	t.Setenv("DOCKER_CONTEXT", "staging")

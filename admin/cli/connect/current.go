@@ -28,8 +28,8 @@ type choice struct {
 	Docker string
 }
 
-// choicePath cannot collide with the directory of a swarm, because no context's name begins with a dot.
-func choicePath(configDir string) string { return filepath.Join(configDir, "skep", ".current") }
+// choicePath is not below "skep", which is the program itself where a CI job has one directory for everything.
+func choicePath(configDir string) string { return filepath.Join(configDir, "skep-context.json") }
 
 // Choose makes a context the current one of skep, and leaves that of docker as it is. It tells the user.
 func Choose(cli command.Cli, name string) error {

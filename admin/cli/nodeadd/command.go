@@ -124,7 +124,10 @@ func (o options) check(cmd *cobra.Command, machines int) error {
 		}
 	}
 	global := cmd.Root().Flags()
-	chosen, _ := global.GetString("context")
+	var chosen string
+	if global.Changed("context") { // otherwise the flag holds skep's own current context
+		chosen, _ = global.GetString("context")
+	}
 	_, mailErr := mail.ParseAddress(o.email)
 	switch {
 	case o.name != "" && chosen != "" && chosen != o.name:
