@@ -43,7 +43,7 @@ func TestMesh_BoundPortAnswersAtItsAddressesAlone(t *testing.T) {
 	if conflicts := n.Conflicts(); len(conflicts) > 0 {
 		t.Errorf("conflicts: %v", conflicts)
 	}
-	n.Within(t, func() error { return addAddress("eth0", netip.PrefixFrom(floating, 24)) })
+	n.Within(t, func() error { return addAddress(netip.PrefixFrom(floating, 24)) })
 	for _, proto := range protocols() {
 		reaches(t, n, proto, at(loopback(), 8080))
 		reaches(t, client, proto, at(n.second, 8080))

@@ -19,11 +19,11 @@ func TestMesh_APrivatePortAdmitsNoStranger(t *testing.T) {
 	var relay net.Listener // as the proxy has one
 	n.Within(t, func() (err error) {
 		relay, err = net.Listen("tcp6", "[::]:8080")
-		return errors.Join(err, addAddress("eth0", netip.PrefixFrom(vpn, 24)), addAddress("eth0", netip.PrefixFrom(public6, 64)))
+		return errors.Join(err, addAddress(netip.PrefixFrom(vpn, 24)), addAddress(netip.PrefixFrom(public6, 64)))
 	})
 	defer relay.Close()
-	friend.Within(t, func() error { return addAddress("eth0", netip.PrefixFrom(vpn.Next(), 24)) })
-	stranger.Within(t, func() error { return addAddress("eth0", netip.PrefixFrom(public6.Next(), 64)) })
+	friend.Within(t, func() error { return addAddress(netip.PrefixFrom(vpn.Next(), 24)) })
+	stranger.Within(t, func() error { return addAddress(netip.PrefixFrom(public6.Next(), 64)) })
 	relays := func(from netns, to netip.Addr) {
 		t.Helper()
 		c, err := dial(t, from, netip.AddrPort{}, "tcp", at(to, 8080))

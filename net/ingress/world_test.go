@@ -94,7 +94,7 @@ func (w *world) newNode() *meshNode {
 		if err = link.Sysctl("net/ipv4/ip_forward", "1"); err != nil {
 			return err
 		}
-		if err = addAddress("eth0", netip.PrefixFrom(n.second, 24)); err != nil {
+		if err = addAddress(netip.PrefixFrom(n.second, 24)); err != nil {
 			return err
 		}
 		gw := n.config.BridgeGateway
@@ -215,13 +215,13 @@ func onFilter(f func(*nft.Conn) error) error {
 	return f(c)
 }
 
-func addAddress(device string, p netip.Prefix) error {
+func addAddress(p netip.Prefix) error {
 	h, err := netlink.NewHandle(0) // route
 	if err != nil {
 		return err
 	}
 	defer h.Close()
-	l, err := h.LinkByName(device)
+	l, err := h.LinkByName("eth0")
 	if err != nil {
 		return err
 	}

@@ -79,7 +79,7 @@ func (r *relay) refuses(c *conn) bool {
 	if r == nil {
 		return false
 	}
-	local, _ := c.TCPConn.LocalAddr().(*net.TCPAddr)
+	local, _ := c.LocalAddr().(*net.TCPAddr)
 	isOwn := local.AddrPort().Addr().Unmap().WithZone("") == c.peer
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -80,10 +80,6 @@ func FilterBy(r *http.Request, accepted ...string) (Filters, error) {
 // "reg.example:5000/db/json" is the name "reg.example:5000/db" and the verb
 // "json". Without a slash there is no verb.
 func NameAndVerb(r *http.Request) (name, verb string) {
-	path := r.PathValue("name")
-	i := strings.LastIndexByte(path, '/')
-	if i < 0 {
-		return path, ""
-	}
-	return path[:i], path[i+1:]
+	name, verb, _ = strings.CutLast(r.PathValue("name"), "/")
+	return name, verb
 }
