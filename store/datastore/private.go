@@ -105,7 +105,7 @@ func (private Private) With(port uint16) Private {
 // Label returns the label that makes the ports public, in addition to those that labels lists.
 func (private Private) Label(labels map[string]string) string {
 	public, _ := labelspec.Public(labels)
-	return labelspec.PublicPorts + "=" + Private(slices.Concat(public, private)).join(",")
+	return labelspec.PublicPorts + "=" + Private(slices.Compact(slices.Sorted(slices.Values(slices.Concat(public, private))))).join(",")
 }
 
 // Explain tells the user that the ports are private, and how to change that.
