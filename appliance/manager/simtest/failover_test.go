@@ -59,8 +59,8 @@ func TestFailover_CatchesAHomeWhoseClockIsSetBack(t *testing.T) {
 		home := slices.IndexFunc(s.workers, func(w *worker) bool { return len(w.running()) > 0 })
 		s.leases.harmed.Store(true)
 		s.cluster.Partition(home)
-		s.leases.machines[home].booted.Add(int64(time.Minute))
-		time.Sleep(time.Minute)
+		s.leases.machines[home].booted.Add(int64(5 * time.Minute))
+		time.Sleep(3 * time.Minute)
 		s.cluster.Mend()
 	}, "data")
 	if !slices.ContainsFunc(s.trace.Violations(), func(bad string) bool { return strings.Contains(bad, "at one time") }) {
