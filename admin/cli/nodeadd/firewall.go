@@ -30,7 +30,10 @@ func (m *machine) firewall(ctx context.Context) firewall {
 // addRule runs a command of [openings.commands]. Unlike ufw and firewalld, iptables would add the same rule again.
 const addRule = `
 program=$1; shift
-if [ "$1" = -I ]; then shift; "$program" -C "$@" 2>/dev/null || "$program" -I "$@"; else exec "$program" "$@"; fi`
+case $1 in
+-I | -A) how=$1; shift; "$program" -C "$@" 2>/dev/null || "$program" "$how" "$@" ;;
+*) exec "$program" "$@" ;;
+esac`
 
 func (r *run) open(ctx context.Context, m *machine, o openings) error {
 	f := m.firewall(ctx)
@@ -115,7 +118,7 @@ func (r *run) bridgeToOpen(ctx context.Context, m *machine) (string, error) {
 	return bridge.Network.Options["com.docker.network.bridge.name"], err
 }
 
-// needsBridgeRules reports whether the firewall keeps containers in, or is a firewalld that leaves published ports open.
+// needsBridgeRules reports whether the firewall keeps containers in, or may leave published ports open.
 // The rules also close published ports, so a node whose containers already get out, as next to Docker, keeps those in use.
 func (r *run) needsBridgeRules(ctx context.Context, m *machine) (bool, error) {
 	var health object.NetworkHealth
@@ -126,7 +129,8 @@ func (r *run) needsBridgeRules(ctx context.Context, m *machine) (bool, error) {
 		return true, nil
 	}
 	// Containers pass firewalld if the machine's card is in the default zone by name, where NetworkManager puts it.
-	if m.firewall(ctx) != firewalld {
+	// Plain rules often cover only INPUT, through which the packets for a published port do not pass.
+	if f := m.firewall(ctx); f == noFirewall || f == ufw {
 		return false, nil
 	}
 	return r.isUnused(ctx, m)

@@ -56,9 +56,11 @@ func TestActiveFirewall_IsTheOneThatBlocks(t *testing.T) {
 
 func TestAddRule_AddsNoRuleOfIptablesTwice(t *testing.T) {
 	programs := map[string]string{"iptables": `if [ "$1" = -C ]; then [ "$4" = known ]; else echo "$@"; fi`}
-	for source, want := range map[string]string{"known": "", "new": "-I INPUT -s new"} {
-		if got := withPrograms(t, programs, addRule, "iptables", "-I", "INPUT", "-s", source); got != want {
-			t.Errorf("%s: ran %q, want %q", source, got, want)
+	for _, how := range []string{"-I", "-A"} {
+		for source, want := range map[string]string{"known": "", "new": how + " INPUT -s new"} {
+			if got := withPrograms(t, programs, addRule, "iptables", how, "INPUT", "-s", source); got != want {
+				t.Errorf("%s: ran %q, want %q", source, got, want)
+			}
 		}
 	}
 }

@@ -116,6 +116,8 @@ func (o openings) forIptables(tcp, udp string) (l commandList) {
 		if o.bridge != "" {
 			l.add("%s -I FORWARD -i %s+ -j ACCEPT", program, o.bridge)
 			l.add("%s -I FORWARD -o %s+ -m conntrack --ctstate ESTABLISHED,RELATED -j ACCEPT", program, o.bridge)
+			// It comes last, so that the user's own rules can open a port.
+			l.add("%s -A FORWARD ! -i %[2]s+ -o %[2]s+ -m conntrack --ctstate NEW -j REJECT", program, o.bridge)
 		}
 	}
 	return l

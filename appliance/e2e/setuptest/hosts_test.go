@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 
 	"skep/admin/api"
@@ -116,6 +117,20 @@ func TestServer_OpeningFirewalldClosesNoPortInUse(t *testing.T) {
 	r.await(visit, "path: /")
 	r.run("skep node add --email ops@example.com --open-firewall ssh://root@s1", "firewall-cmd --reload")
 	r.await(visit, "path: /")
+}
+
+func TestServer_PublishedPortsStayClosedBehindRulesForInputAlone(t *testing.T) {
+	needs.Long(t)
+	r := newTestRig(t)
+	n := r.server("s1", otherPrograms...)
+	r.setUp(n, strings.Replace(useIptables, "$t -A FORWARD -j REJECT", "", 1))
+	r.run("skep node add --name prod --open-firewall ssh://root@s1; skep service create -d -p 8080:80 skep/hello")
+	r.await(on(n, "skep service ls"), "1/1")
+	published := "curl -qfsS -m 5 http://" + n.Public().String() + ":8080/"
+	r.await("skep status --format json", "FORWARD")
+	r.fails(published)
+	r.run(on(n, r.hintToOpen("8080/tcp", n)))
+	r.await(published, "path: /")
 }
 
 // setUp runs one of the scripts above on a server, and gives it the binary, whose upload would take much longer.
