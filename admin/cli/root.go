@@ -15,6 +15,7 @@ import (
 	"skep/admin/cli/historycmd"
 	"skep/admin/cli/httpcmd"
 	"skep/admin/cli/migrate"
+	"skep/admin/cli/nodeadd"
 	"skep/admin/cli/nodefilecmd"
 	"skep/admin/cli/oscmd"
 	"skep/admin/cli/servicecmd"
@@ -132,6 +133,7 @@ func extend(root *cobra.Command, docker command.Cli) {
 	stackcmd.ExtendServiceLogs(root, docker)
 	warnOfTakenPorts(find(root, "swarm init"), docker)
 	warnOfTakenPorts(find(root, "swarm join"), docker)
+	nodeadd.CloseFirewalls(find(root, "node rm"), docker)
 	warnOfDrains(find(root, "node update"), docker)
 	addWireGuardFlag(find(root, "swarm init"), docker, "Send the traffic between nodes through WireGuard (default: once a node has a public address)")
 	addWireGuardFlag(find(root, "swarm update"), docker, "Send the traffic between nodes through WireGuard (true|false)")

@@ -247,6 +247,20 @@ func TestServer_WorkersBehindNATAndUfwAreAddedOneByOneAndPromoted(t *testing.T) 
 	}
 }
 
+func TestServer_NoLongerAdmitsARemovedNode(t *testing.T) {
+	needs.Long(t)
+	r := newTestRig(t)
+	for _, name := range []string{"s1", "s2"} {
+		r.server(name)
+		r.run("ssh root@" + name + " 'ufw allow ssh; ufw --force enable'; skep node add --name prod --open-firewall ssh://root@" + name)
+	}
+	const peers = "ssh root@s1 ufw status | grep -c 7946 || :"
+	r.run(peers, `^[1-9]`)
+	r.run("skep node rm --force s2", "s1: ufw delete allow")
+	r.run(peers, `^0`)
+	r.run("ssh root@s1 ufw status", `22/tcp +ALLOW`)
+}
+
 func TestServer_GetsCtrlCAlsoThroughAControlMaster(t *testing.T) {
 	needs.Long(t)
 	r := newTestRig(t)
