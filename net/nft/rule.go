@@ -12,9 +12,6 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// valueMax is the maximum length of a value in a rule, in bytes.
-const valueMax = 16
-
 // The registers used: the first of four words, and its words.
 const (
 	reg   = unix.NFT_REG_1
@@ -161,14 +158,14 @@ func (r Rule) vmap(m string) Rule {
 // Translate translates the destination of a connection to a random target. There must
 // be at least one. All must be of one family, and either all or none have a port.
 func (r Rule) Translate(targets []Target) Rule {
+	// The port follows the address, as in an entry of the map.
+	portRegister := word0 + uint32(targets[0].Address.BitLen()/32)
 	if len(targets) == 1 {
-		// The registers have the same layout as an entry of the map.
-		data := targets[0].pack()
-		if len(data) > valueMax {
-			r = r.with(&expr.Immediate{Register: word0 + valueMax/part, Data: data[valueMax:]})
-			data = data[:valueMax]
+		// One value could fill both registers, but the program nft would then print a rule that it cannot load.
+		r = r.with(&expr.Immediate{Register: reg, Data: targets[0].Address.AsSlice()})
+		if port := targets[0].Port; port != 0 {
+			r = r.with(&expr.Immediate{Register: portRegister, Data: binaryutil.BigEndian.PutUint16(port)})
 		}
-		r = r.with(&expr.Immediate{Register: reg, Data: data})
 	} else {
 		r = r.with(
 			&expr.Numgen{Register: reg, Modulus: uint32(len(targets)), Type: unix.NFT_NG_RANDOM},
@@ -181,7 +178,7 @@ func (r Rule) Translate(targets []Target) Rule {
 		nat.Family = unix.NFPROTO_IPV6
 	}
 	if targets[0].Port != 0 {
-		nat.RegProtoMin = word0 + uint32(targets[0].Address.BitLen()/32)
+		nat.RegProtoMin = portRegister
 		nat.Specified = true
 	}
 	return r.with(nat)

@@ -69,7 +69,9 @@ func withBindings(t nft.Table, endpoints []Endpoint) nft.Table {
 	bound := &t.Maps[0].Elements
 	ports := &t.Maps[1].Elements
 	for _, s := range bindings(endpoints, t.Family == nft.IPv6) {
-		chain := nft.Chain{Name: s.listen.chainName(), Rules: []nft.Rule{nft.Rule{}.Translate([]nft.Target{s.target})}}
+		// The map has matched the protocol already, but nft loads a saved rule with a port only if it names one.
+		translate := nft.Rule{}.Proto(s.listen.Number()).Translate([]nft.Target{s.target})
+		chain := nft.Chain{Name: s.listen.chainName(), Rules: []nft.Rule{translate}}
 		t.Chains = append(t.Chains, chain)
 		e := nft.Element{Key: s.listen.Key(), Chain: chain.Name}
 		if s.listen.atOneAddress() {
