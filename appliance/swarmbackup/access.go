@@ -36,8 +36,8 @@ func (t term) due(s *store.Snapshot, b *object.StateBackup, now time.Time) time.
 	if b.Schedule == volumes.SwarmBackupOff || b.Status.Last == nil || b.Status.Error != "" {
 		return due
 	}
-	// Of a backup by an earlier leader, only the dates of revocations can tell.
-	if _, isKnown := t.savedAccess[b.ID]; !isKnown && !hasRevokedSince(s, b.Status.Last.Taken) {
+	// Of a backup by an earlier leader, only the dates can tell.
+	if _, isKnown := t.savedAccess[b.ID]; !isKnown && !mayHaveChangedSince(s, time.Unix(0, b.Status.Last.Taken)) {
 		t.savedAccess[b.ID] = accessOf(s)
 	}
 	soon := time.Unix(0, b.Status.Tried).Add(accessPause)
@@ -47,11 +47,12 @@ func (t term) due(s *store.Snapshot, b *object.StateBackup, now time.Time) time.
 	return due
 }
 
-func hasRevokedSince(s *store.Snapshot, since int64) bool {
-	for _, at := range s.Cluster().Revoked {
-		if at > since {
+// mayHaveChangedSince errs towards one backup too many, but cannot see that a secret was removed.
+func mayHaveChangedSince(s *store.Snapshot, since time.Time) bool {
+	for secret := range s.Secrets.All() {
+		if secret.CreatedAt.After(since) {
 			return true
 		}
 	}
-	return false
+	return s.Cluster().UpdatedAt.After(since)
 }

@@ -52,7 +52,12 @@ func TestSaver_FollowsVolumesAndTheSchedule(t *testing.T) {
 			_, err := fmt.Fprint(w, writes.Add(1), " ", string(passphrase))
 			return err
 		}}
-		go func() { _ = saver.Run(t.Context(), s) }()
+		lead := func() (resign func()) {
+			ctx, cancel := context.WithCancel(t.Context())
+			go func() { _ = saver.Run(ctx, s) }()
+			return func() { cancel(); synctest.Wait() }
+		}
+		resign := lead()
 		expect := func(step string, after time.Duration, want int64, failure string) {
 			t.Helper()
 			time.Sleep(after)
@@ -107,6 +112,13 @@ func TestSaver_FollowsVolumesAndTheSchedule(t *testing.T) {
 			tx.Delete(authority)
 		})
 		expect("after the removal of a secret", time.Second, 8, "")
+		resign()
+		resign = lead()
+		expect("under a new leader", time.Minute, 8, "")
+		resign()
+		changeCluster(func(c *object.Cluster) { c.JoinTokens.Worker = "new" })
+		lead()
+		expect("after a rotation that the last leader had no time for", time.Minute, 9, "")
 		s.Write(t, func(tx *store.Tx) {
 			b, _ := tx.Base().StateBackups.Get("offsite")
 			b = object.Copy(b)
@@ -114,7 +126,7 @@ func TestSaver_FollowsVolumesAndTheSchedule(t *testing.T) {
 			tx.Update(b)
 		})
 		changeVolume(backedUp)
-		expect("when it is off", 48*time.Hour, 8, "")
+		expect("when it is off", 48*time.Hour, 9, "")
 
 		changeVolume(func(v *object.Volume) { v.Target = "" })
 		synctest.Wait()
@@ -122,7 +134,7 @@ func TestSaver_FollowsVolumesAndTheSchedule(t *testing.T) {
 			t.Errorf("%d records are left", n)
 		}
 		file, passphrase, err := Targets{}.Fetch(t.Context(), target, "")
-		if err != nil || string(file) != "8 "+string(passphrase) || string(passphrase) != restictest.Password {
+		if err != nil || string(file) != "9 "+string(passphrase) || string(passphrase) != restictest.Password {
 			t.Errorf("fetched %q, %v", file, err)
 		}
 	})
