@@ -27,11 +27,13 @@ func (m *machine) firewall(ctx context.Context) firewall {
 	return firewall(name)
 }
 
-// addRule runs a command of [openings.commands]. Unlike ufw and firewalld, iptables would add the same rule again.
-const addRule = `
+// changeRule runs a command of [openings.commands] or [undone]. Unlike ufw and firewalld, iptables would add the same
+// rule again, and fails to delete one that does not exist.
+const changeRule = `
 program=$1; shift
 case $1 in
 -I | -A) how=$1; shift; "$program" -C "$@" 2>/dev/null || "$program" "$how" "$@" ;;
+-D) shift; ! "$program" -C "$@" 2>/dev/null || "$program" -D "$@" ;;
 *) exec "$program" "$@" ;;
 esac`
 
@@ -53,7 +55,7 @@ func (r *run) open(ctx context.Context, m *machine, o openings) error {
 	commands := o.commands(f, r.swarm.state)
 	for _, command := range commands {
 		m.say("%s", strings.Join(command, " "))
-		if _, err := m.server.shell.Run(ctx, addRule, command...); err != nil {
+		if _, err := m.server.shell.Run(ctx, changeRule, command...); err != nil {
 			return err
 		}
 	}
@@ -80,10 +82,8 @@ func (r *run) openFirewalls(ctx context.Context) error {
 	all := slices.Clone(listed)
 	for _, n := range r.swarm.state.nodes {
 		all = append(all, addressOf(n))
-		if n.Status.State == swarm.NodeStateReady {
-			r.logInToOthers(ctx, []string{r.swarm.stored.HostOf(n.ID)})
-		}
 	}
+	r.logInToReadyNodes(ctx)
 	// The context may still list a machine that has left.
 	members := slices.DeleteFunc(slices.Clone(r.otherServers), func(m *machine) bool { return r.swarm.state.node(m.facts.swarm.NodeID) == nil })
 	for _, m := range members {
@@ -147,6 +147,14 @@ func (r *run) isUnused(ctx context.Context, m *machine) (bool, error) {
 	}
 	services, err := r.swarm.manager.ServiceList(ctx, client.ServiceListOptions{})
 	return err == nil && len(services.Items) == 0, err
+}
+
+func (r *run) logInToReadyNodes(ctx context.Context) {
+	for _, n := range r.swarm.state.nodes {
+		if n.Status.State == swarm.NodeStateReady {
+			r.logInToOthers(ctx, []string{r.swarm.stored.HostOf(n.ID)})
+		}
+	}
 }
 
 // logInToOthers reaches members that were not listed, whose firewalls must admit the new machines.

@@ -57,16 +57,12 @@ func (r *run) closeFirewalls(ctx context.Context, retired []netip.Addr, before s
 	if len(retired) == 0 {
 		return
 	}
-	for _, n := range r.swarm.state.nodes {
-		if n.Status.State == swarm.NodeStateReady {
-			r.logInToOthers(ctx, []string{r.swarm.stored.HostOf(n.ID)})
-		}
-	}
+	r.logInToReadyNodes(ctx)
 	for _, m := range r.otherServers {
 		for _, add := range (openings{peers: retired}).commands(m.firewall(ctx), before) {
 			words := undone(add)
 			m.say("%s", strings.Join(words, " "))
-			if _, err := m.server.shell.Run(ctx, deleteRule, words...); err != nil {
+			if _, err := m.server.shell.Run(ctx, changeRule, words...); err != nil {
 				r.warn("the firewall of %s may still admit the removed node: %v", m.name, err)
 				break
 			}
@@ -74,11 +70,6 @@ func (r *run) closeFirewalls(ctx context.Context, retired []netip.Addr, before s
 		m.close()
 	}
 }
-
-// deleteRule runs a command of [undone]. Unlike ufw and firewalld, iptables fails for a rule that does not exist.
-const deleteRule = `
-program=$1; shift
-if [ "$1" = -D ]; then shift; ! "$program" -C "$@" 2>/dev/null || "$program" -D "$@"; else exec "$program" "$@"; fi`
 
 // undone returns the opposite of a command that admits a peer. One that only reloads or saves the rules stays as it is.
 func undone(add []string) []string {

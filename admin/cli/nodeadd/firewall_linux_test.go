@@ -58,9 +58,18 @@ func TestAddRule_AddsNoRuleOfIptablesTwice(t *testing.T) {
 	programs := map[string]string{"iptables": `if [ "$1" = -C ]; then [ "$4" = known ]; else echo "$@"; fi`}
 	for _, how := range []string{"-I", "-A"} {
 		for source, want := range map[string]string{"known": "", "new": how + " INPUT -s new"} {
-			if got := withPrograms(t, programs, addRule, "iptables", how, "INPUT", "-s", source); got != want {
+			if got := withPrograms(t, programs, changeRule, "iptables", how, "INPUT", "-s", source); got != want {
 				t.Errorf("%s: ran %q, want %q", source, got, want)
 			}
+		}
+	}
+}
+
+func TestChangeRule_DeletesOnlyARuleOfIptablesThatExists(t *testing.T) {
+	programs := map[string]string{"iptables": `if [ "$1" = -C ]; then [ "$4" = known ]; else echo "$@"; fi`}
+	for source, want := range map[string]string{"known": "-D INPUT -s known", "new": ""} {
+		if got := withPrograms(t, programs, changeRule, "iptables", "-D", "INPUT", "-s", source); got != want {
+			t.Errorf("%s: ran %q, want %q", source, got, want)
 		}
 	}
 }
