@@ -74,7 +74,7 @@ func taskEndpoints(snap *store.Snapshot, t *object.Task, unserved bool) (out []w
 		if isIngress(snap, n.ID) {
 			e.Ports = append(meshPorts(t.Ports), routedPorts(rev)...)
 			early = standsIn && mayServeSome(t, rev)
-			if s == wire.EndpointActive && givesErrors(t) && !unserved && !needsVisitorsToRecover(snap, t) {
+			if s == wire.EndpointActive && givesErrors(t) && !unserved && !needsTrafficToRecover(snap, t) {
 				e.State = wire.EndpointPrepared
 			}
 		}

@@ -30,9 +30,9 @@ func givesErrors(t *object.Task) bool {
 	return t.Status.State == swarm.TaskStateRunning && t.Replaces != "" && fails
 }
 
-// needsVisitorsToRecover reports whether a task has failed its requests and keeps running, because its update goes on
-// after failures. Only further requests can lift that verdict.
-func needsVisitorsToRecover(snap *store.Snapshot, t *object.Task) bool {
+// needsTrafficToRecover reports whether a task is marked as failing requests but keeps running, because its update
+// tolerates failures. Only successful requests can clear that mark.
+func needsTrafficToRecover(snap *store.Snapshot, t *object.Task) bool {
 	svc, ok := snap.Services.Get(t.ServiceID)
 	if t.Reason != object.ReasonFailsRequests || !ok {
 		return false
