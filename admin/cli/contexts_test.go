@@ -170,6 +170,8 @@ func TestContext_TheMostRecentChoiceWinsForSkep(t *testing.T) {
 	expect("DOCKER_HOST", "default", "laptop")
 	t.Setenv("DOCKER_HOST", "")
 	expect("the variables are gone", "prod", "laptop")
+	dockerUses("laptop") // as a login and a logout leave the file
+	expect("a rewrite of docker's configuration", "prod", "laptop")
 	dockerUses("staging")
 	expect("docker's choice", "staging", "staging")
 	dockerUses("laptop")
