@@ -53,7 +53,7 @@ func upgradedSample() sample {
 			{await: "skep run --rm -v data1:/v busybox cat /v/file", want: "kept"},
 			{await: "skep run --rm -v $(cat anonymous-volume):/v busybox cat /v/file", want: "unnamed"},
 			{await: "curl -qsS --noproxy '*' -m 3 http://10.77.0.1:8080/index.html", want: "secret-1 config-1"},
-			{await: "skep exec mill_app cat /code/main /work/plan /work/product", want: "main-2 plan-2 made"},
+			{await: "skep exec -w / mill_app cat code/main work/plan work/product", want: "main-2 plan-2 made"},
 			{
 				await: `skep exec forum_web sh -c 'cd /app; cat index.html vendor/lib cache/entry uploads/photo uploads/post; echo $TITLE $TOKEN'`,
 				want:  "code-2 lib-2 visitor imported posted title-1 token-7",
