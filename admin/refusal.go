@@ -102,6 +102,7 @@ func actions() map[string]string {
 		"/skep/revocations":            "list or revoke users",
 		"/skep/secrets":                "change secrets",
 		"/skep/services":               "change services",
+		"/skep/stacks/{name}/copy":     "copy the data of a stack",
 		"/skep/stacks":                 "deploy stacks, roll them back or run commands in them",
 		"/skep/swarm/autolock":         "turn autolock on",
 		"/skep/swarm/rotate":           "rotate join tokens, the unlock key or the CA",

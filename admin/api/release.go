@@ -69,6 +69,8 @@ type ReleaseRequest struct {
 	ResolveImage string   `json:",omitempty"`
 	Built        []string `json:",omitempty"`
 	Prune        bool     `json:",omitzero"`
+	// Copy matters if the stack is a copy of another. Its volumes must have been created before.
+	Copy CopyOptions `json:",omitzero"`
 	// Atomic and AtOnce are the fields of [object.Release].
 	Atomic, AtOnce bool `json:",omitzero"`
 }

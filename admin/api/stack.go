@@ -59,6 +59,8 @@ type StackRequest struct {
 	Inactive []string `json:",omitempty"`
 	// Digest, unless it is empty, must be that of the plan for a deployment to go ahead.
 	Digest string `json:",omitempty"`
+	// Copy matters if the stack is, or is to become, a copy of another.
+	Copy CopyOptions `json:",omitzero"`
 	// Swarm is set by the server, unless the file is translated.
 	Swarm *StackSwarm `json:"-"`
 }

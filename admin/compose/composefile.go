@@ -63,6 +63,8 @@ type Project struct {
 	// Supplied has the names of the variables that each env file and override file gives a value. Its keys are paths
 	// within the project.
 	Supplied map[string][]string
+	// EnvFiles has the variables of each env file that take effect, except those that stay on this computer.
+	EnvFiles map[string]map[string]string
 	// OptionalEnvFiles are the paths of the entries of env_file that are not required.
 	OptionalEnvFiles []string
 	// Notes tell the user what mounts have become. News is the subset that this deploy decides.
@@ -126,6 +128,7 @@ func (r *reader) finish(err error) (Project, error) {
 	r.out.Unset = sortedKeys(r.documents.uses.unset)
 	r.out.Emptied = r.emptied()
 	r.out.Supplied = r.supplied()
+	r.out.EnvFiles = r.envFileValues()
 	r.out.OptionalEnvFiles = r.optionalEnvFiles()
 	r.out.Warnings = r.report.sortedWarnings()
 	return r.out, cmp.Or(r.budget.spend(0), r.report.failed(), r.checkDotEnv())

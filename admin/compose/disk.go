@@ -28,6 +28,8 @@ type disk struct {
 	opened   int
 	// supplied has the names that each file of variables gives a value.
 	supplied map[string][]string
+	// values has the values of those names.
+	values map[string]map[string]string
 	// optionalEnvFiles are the entries of env_file that are not required.
 	optionalEnvFiles []string
 	// refusesUnset makes it an error if a value in a file of variables refers to one that is not set.
@@ -35,7 +37,7 @@ type disk struct {
 }
 
 func newDisk(o Options) *disk {
-	return &disk{readFile: o.ReadFile, budget: &budget{}, supplied: map[string][]string{}, refusesUnset: o.refusesUnset}
+	return &disk{readFile: o.ReadFile, budget: &budget{}, supplied: map[string][]string{}, values: map[string]map[string]string{}, refusesUnset: o.refusesUnset}
 }
 
 // file returns the data of a file, or nothing for an optional one that is missing.

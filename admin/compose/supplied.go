@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/docker/cli/cli/compose/types"
+
 	"skep/admin/api"
 )
 
@@ -16,6 +18,7 @@ import (
 
 // noteSupplied notes the variables to which a file of variables gives a value.
 func (r *disk) noteSupplied(file string, values map[string]string) {
+	r.values[file] = values
 	for name, value := range values {
 		if value != "" {
 			r.supplied[file] = append(r.supplied[file], name)
@@ -77,6 +80,29 @@ func (r *reader) supplied() map[string][]string {
 		})
 		if name, isInside := r.relative(file); isInside && len(names) > 0 {
 			all[name] = slices.Compact(slices.Sorted(slices.Values(slices.Concat(all[name], names))))
+		}
+	}
+	return all
+}
+
+// envFileValues returns [Project.EnvFiles].
+func (r *reader) envFileValues() map[string]map[string]string {
+	all := map[string]map[string]string{}
+	for file, values := range r.documents.disk.values {
+		values = maps.Clone(values)
+		maps.DeleteFunc(values, func(name, value string) bool {
+			used, isUsed := r.out.Used[name]
+			isInterpolated := isUsed && !used.Private && used.Value == value
+			isInEnvironment := slices.ContainsFunc(r.out.Config.Services, func(s types.ServiceConfig) bool {
+				return s.Environment[name] != nil && *s.Environment[name] == value
+			})
+			return value == "" || !isInterpolated && !isInEnvironment
+		})
+		if name, isInside := r.relative(file); isInside {
+			file = name
+		}
+		if len(values) > 0 {
+			all[file] = values
 		}
 	}
 	return all

@@ -85,7 +85,7 @@ func additions() map[string][]string {
 	return map[string][]string{
 		"proxy":     {"admin/cli/httpcmd", "admin/engine/proxyapi", "appliance/manager/certificates", "appliance/manager/judge", "appliance/proxyhost", "net/proxy", "pki/dns01"},
 		"volumes":   {"admin/cli/volumecmd", "admin/engine/volumeapi", "appliance/manager/volumes", "appliance/volumehost", "appliance/wire/volumerpc", "exec/treesync", "exec/writes", "net/lease"},
-		"releases":  {"admin/cli/folders", "admin/cli/stackcmd", "admin/compose", "admin/engine/stackapi", "admin/engine/stackhistory", "admin/engine/stackplan", "admin/engine/stackstate", "admin/mounts", "admin/release"},
+		"releases":  {"admin/cli/folders", "admin/cli/stackcmd", "admin/compose", "admin/engine/stackapi", "admin/engine/stackcopy", "admin/engine/stackhistory", "admin/engine/stackplan", "admin/engine/stackstate", "admin/mounts", "admin/release"},
 		"builder":   {"admin/engine/buildkitapi", "exec/builder"},
 		"migration": {"admin/cli/migrate", "appliance/migrateapi"},
 		"dashboard": {"admin/dashboard"},

@@ -3,12 +3,15 @@ package httpspec
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"net/netip"
 	"slices"
 	"strings"
 	"unicode/utf8"
 
 	"golang.org/x/net/idna"
+
+	"skep/store/labelspec"
 )
 
 const maxName = 253
@@ -133,4 +136,34 @@ func (r *Route) Beside(other *Route, owner string) error {
 		}
 	}
 	return nil
+}
+
+// DropHosts removes some host names from the labels of a service, and returns them. A route that is left without a host
+// is removed as a whole. Invalid labels stay as they are.
+func DropHosts(labels map[string]string, unwanted func(host string) bool) (dropped []string) {
+	routes, _ := Parse(labels)
+	before := maps.Clone(labels)
+	for _, r := range routes {
+		for _, host := range r.Names() {
+			if unwanted(host) && !slices.Contains(dropped, host) {
+				dropped = append(dropped, host)
+			}
+		}
+		for key, hosts := range map[string][]string{"host": r.Hosts, "redirect": r.Redirects} {
+			if kept := slices.DeleteFunc(slices.Clone(hosts), unwanted); len(kept) == 0 {
+				delete(labels, r.Label(key))
+			} else if len(kept) < len(hosts) {
+				labels[r.Label(key)] = strings.Join(kept, ",")
+			}
+		}
+		if labels[r.Label("host")] != "" {
+			continue
+		}
+		maps.DeleteFunc(labels, func(label, _ string) bool {
+			rest, isOurs := strings.CutPrefix(label, labelspec.HTTPPrefix)
+			name, _, _ := splitLabel(before, rest)
+			return isOurs && name == r.Name
+		})
+	}
+	return dropped
 }

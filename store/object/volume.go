@@ -47,6 +47,9 @@ type Volume struct {
 	// that node is that it shuts down or leaves the swarm. Otherwise it is 0.
 	Stopped int64 `cbor:",omitempty" format:"7" lowered:"text"`
 
+	// CloneOf is set if the volume was created with the data of another stack's volume.
+	CloneOf *VolumeClone `cbor:",omitempty" format:"7"`
+
 	// Move is the move or restore that is under way, or nil.
 	Move *VolumeMove
 	// Copies are the copies on other nodes, at most one for each node.
@@ -107,6 +110,19 @@ type VolumeDefaults struct {
 	PerSlot bool `cbor:",omitempty" json:",omitzero"`
 	// DataSince is when the leader first saw data in a new volume, or 0.
 	DataSince int64 `cbor:",omitempty" json:",omitzero"`
+}
+
+// VolumeClone says where a volume of a stack's copy has got its first data. A stack is a copy for as long as it has such
+// a volume.
+type VolumeClone struct {
+	// Stack and Volume are the names of the source.
+	Stack, Volume string
+	// AsOf is the time of the backup as the user wrote it. It is empty for live data.
+	AsOf string
+	// Taken is the instant of the backup, or when the live data was asked for.
+	Taken int64
+	// Deployed is set once the copy has had a release, so that tasks may have changed the data.
+	Deployed bool
 }
 
 // VolumeLease is one term of the lease under which a volume's home runs its tasks (net/lease). It ends
@@ -214,6 +230,8 @@ type VolumeRestore struct {
 	Target, Volume, Snapshot string
 	// Command reads a dump into the volume's service. Without it the backup's files are unpacked.
 	Command string `cbor:",omitempty"`
+	// Live takes a snapshot of Volume on its home in place of a backup. Target and Snapshot are then empty.
+	Live bool `cbor:",omitempty" format:"7"`
 }
 
 // VolumeCopy is a copy of a volume on another node than the home.

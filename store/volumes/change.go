@@ -147,6 +147,8 @@ func movable(s *store.Snapshot, usage *Usage, v *object.Volume, to *object.Node)
 		return err
 	}
 	switch {
+	case AwaitsClone(v):
+		return refuse("%s", WhyNotCloned(v))
 	case v.Rival != "":
 		return refuse("volume %s has conflicting data on %s and on %s; choose one with 'skep volume promote %[1]s --node NODE'", v.Name, NodeName(s, v.Home), NodeName(s, v.Rival))
 	case Away(s, v.Home):

@@ -2,6 +2,7 @@ package volumes
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 
 	"github.com/moby/moby/api/types/mount"
@@ -112,11 +113,20 @@ func Outdated(s *store.Snapshot, t *object.Task) bool {
 func Mountable(v *object.Volume) bool {
 	if v.Home == "" {
 		isIdle := !v.Removing && v.Move == nil
-		return isIdle && v.Error == ""
+		return isIdle && v.Error == "" && !AwaitsClone(v)
 	}
 	// Data from anywhere else must first have become the home.
 	hasDirectory := v.Origin == "" || v.Origin == object.OriginNew && !Anew(v)
 	return !Halted(v) && v.Error == "" && hasDirectory
+}
+
+// AwaitsClone reports whether a volume is to get the data of another stack, and does not have it yet. It must not start
+// empty, even if the copying has failed or was cancelled.
+func AwaitsClone(v *object.Volume) bool { return v.CloneOf != nil && v.Home == "" }
+
+// WhyNotCloned says what a volume needs if it [AwaitsClone], and nothing is being copied.
+func WhyNotCloned(v *object.Volume) string {
+	return fmt.Sprintf("volume %s has not got the data of %s (%s): run 'skep stack deploy --from' again", v.Name, v.CloneOf.Volume, cmp.Or(v.MoveError, "the copying has stopped"))
 }
 
 // Unfilled reports whether a volume waits for a client to give it its first files.

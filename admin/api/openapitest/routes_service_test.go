@@ -179,6 +179,11 @@ func serviceRoutes() map[string]route {
 			takes:   jsonOf[api.StackRequest](),
 			returns: jsonOf[api.StackPlan](),
 		},
+		"POST /skep/stacks/{name}/copy": {
+			summary: "Create the volumes of a new stack with the data of another",
+			takes:   jsonOf[api.StackRequest](),
+			returns: jsonOf[api.StackCopy](),
+		},
 		"POST /skep/stacks/{name}/deploy": {
 			summary: "Start a release from a Compose file",
 			takes:   jsonOf[api.StackRequest](),

@@ -36,6 +36,7 @@ func applications() map[string][]string {
 			"skep stack deploy shop",
 			"skep stack deploy --prune shop",
 			"skep stack deploy --env-file prod.env --profile workers shop",
+			"skep stack deploy --env-file staging.env --from shop@latest staging",
 		},
 		"stack diff":     {"skep stack diff shop", "skep stack diff --prune shop"},
 		"stack config":   {"skep stack config shop > plain.yml"},

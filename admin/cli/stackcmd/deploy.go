@@ -1,6 +1,7 @@
 package stackcmd
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -26,6 +27,8 @@ type deployer struct {
 	build, atomic, stopJobs bool
 	// built has the ID of each image that this deploy has built, by its name.
 	built map[string]string
+	// dumps are the volumes of a copy that get their data only once their services exist.
+	dumps []string
 	// warned has the warnings that were printed. The server repeats those of its first check.
 	warned map[string]bool
 	// last has the warnings that need action. They are printed after the result, where they are not overlooked.
@@ -75,7 +78,7 @@ func (d *deployer) run(cmd *cobra.Command, args []string) error {
 
 // handToDocker runs Docker's own command, which reads only a Swarm stack file and has none of Skep's options.
 func (d *deployer) handToDocker(cmd *cobra.Command, args []string) error {
-	for _, name := range []string{"allow-empty", "atomic", "build", "env-file", "profile", "stop-jobs"} {
+	for _, name := range []string{"allow-empty", "allow-same-variables", "atomic", "build", "env-file", "from", "profile", "stop-jobs"} {
 		if cmd.Flags().Changed(name) {
 			return fmt.Errorf("--%s cannot be used, because %w", name, errNotSkep)
 		}
@@ -123,6 +126,16 @@ func (d *deployer) prepare(cmd *cobra.Command, s target, o compose.Options, proj
 		return nil, err
 	}
 	if first != look { // the images exist now, so their volumes can be inspected
+		if p, err = s.prepare(ctx, o, look); err != nil {
+			return nil, err
+		}
+	}
+	if s.copy.From != "" {
+		if d.dumps, err = p.copyData(ctx); err != nil {
+			return nil, err
+		}
+		// From here on it is a deploy of a stack whose volumes exist, so its directories get only the checkout's changes.
+		s.copy.From = ""
 		if p, err = s.prepare(ctx, o, look); err != nil {
 			return nil, err
 		}
@@ -175,7 +188,7 @@ func (d *deployer) deploy(cmd *cobra.Command, o compose.Options, p *prepared) er
 		Services: objects.Services, File: file, Unset: p.Unset, Mounts: p.folders.Lines, ResolveImage: resolveMode(cmd),
 		Prune: isSet(cmd, "prune"), Atomic: d.atomic, AtOnce: p.folders.Pending(),
 		Decided: p.Decided(), KeepImages: p.KeepImages, PullImages: p.PullImages, Inactive: p.Inactive,
-		Commit: commitOf(ctx, o), BuiltIDs: d.built, StopJobs: d.stopJobs,
+		Commit: commitOf(ctx, o), BuiltIDs: d.built, StopJobs: d.stopJobs, Copy: p.copyOptions(),
 		Warnings: once, Advice: once.Texts(), // a server of 1.2.0 reads only Advice
 	}
 	req.Decided.Mounts, req.Withheld = p.folders.Decisions, p.folders.Withheld
@@ -200,7 +213,7 @@ func (d *deployer) deploy(cmd *cobra.Command, o compose.Options, p *prepared) er
 		atomic:   d.atomic,
 		allSent:  func() error { return p.folders.Finish(ctx, d.docker) },
 	}
-	followErr := f.follow(ctx, reply)
+	followErr := p.server.whileLoading(ctx, d.dumps, func(ctx context.Context) error { return f.follow(ctx, reply) })
 	if fileErr != nil {
 		d.warn("the Compose file is not stored for the dashboard: " + fileErr.Error())
 	}

@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/docker/cli/cli/command"
 	"github.com/docker/cli/cli/compose/types"
@@ -32,6 +33,9 @@ var errNoFile = errors.New("specify a Compose file (with --compose-file): this d
 type input struct {
 	envFiles, profiles []string
 	allowEmpty         bool
+	// from and sameVariables are for a copy of another stack.
+	from          string
+	sameVariables bool
 	// hasBuilds is set once a comparison has left images unbuilt.
 	hasBuilds bool
 }
@@ -41,6 +45,8 @@ func (in *input) addFlags(cmd *cobra.Command) {
 	cmd.Flags().StringArrayVar(&in.profiles, "profile", nil, "Include the services of a profile")
 	if cmd.Name() != "config" { // which looks at no mounts
 		cmd.Flags().BoolVar(&in.allowEmpty, "allow-empty", false, "Deploy even if a service would start without its current data, files or settings")
+		cmd.Flags().StringVar(&in.from, "from", "", "Start a new stack with the data of STACK, or with its backups as of STACK@TIME (latest, 12h, 2027-01-07T03:30)")
+		cmd.Flags().BoolVar(&in.sameVariables, "allow-same-variables", false, "Deploy a copy of a stack even if it has that stack's variables or secrets")
 	}
 }
 
@@ -127,6 +133,9 @@ func (in *input) read(cmd *cobra.Command, docker command.Cli, name string) (o co
 		return o, first, s, cmp.Or(loadErr, askErr)
 	}
 	s.allowEmpty = in.allowEmpty
+	if s.copy, err = in.copyOptions(cmd, time.Now()); err != nil {
+		return o, first, s, err
+	}
 	if first, _, err = s.load(cmd.Context(), o, skipImages); err == nil && first.KindNote != "" {
 		printLines(docker.Out(), []string{first.KindNote})
 	}

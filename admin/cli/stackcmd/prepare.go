@@ -134,7 +134,7 @@ func (p *prepared) request() (api.StackRequest, error) {
 		Translated: true,
 		Unset:      p.Unset,
 		KeepImages: p.KeepImages, PullImages: p.PullImages,
-		Inactive: p.Inactive,
+		Inactive: p.Inactive, Copy: p.copyOptions(),
 	}
 	// attach adds the data of a secret or config to the request, and replaces its local path with the
 	// name that the data has there.

@@ -25,6 +25,8 @@ type target struct {
 	docker command.Cli
 	// allowEmpty is --allow-empty: services may be deployed although they would no longer find their present data.
 	allowEmpty bool
+	// copy has the flags for a copy of another stack.
+	copy api.CopyOptions
 	// unbuilt are the images that a deploy would build, and that a preview therefore does not look up.
 	unbuilt []string
 }

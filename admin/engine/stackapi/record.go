@@ -10,6 +10,7 @@ import (
 
 	"skep/admin"
 	"skep/admin/api"
+	"skep/admin/engine/stackcopy"
 	"skep/admin/engine/stackhistory"
 	"skep/admin/engine/stackplan"
 	"skep/store"
@@ -76,6 +77,7 @@ func (a *API) record(ctx context.Context, plan stackplan.CheckedPlan, decided *o
 		if a.Self != nil {
 			stored = stackhistory.Store(tx, planned)
 		}
+		stackcopy.MarkDeployed(tx, planned.Stack)
 		reply.Number = stored.Number
 		if !stored.LeaderHasWork {
 			reply.Run = forClient(planned)

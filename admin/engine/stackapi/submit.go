@@ -10,6 +10,7 @@ import (
 	"skep/admin"
 	"skep/admin/api"
 	"skep/admin/engine/httpapi"
+	"skep/admin/engine/stackcopy"
 	"skep/admin/engine/stackplan"
 	"skep/admin/engine/stackstate"
 	"skep/admin/release"
@@ -37,8 +38,16 @@ func (a *API) submit(ctx context.Context, stack string, req api.ReleaseRequest) 
 // planDeploy is one attempt of [API.submit]. It checks the whole request before it stores anything, then stores the
 // networks, secrets and configs, and finally the release.
 func (a *API) planDeploy(ctx context.Context, stack string, req api.ReleaseRequest) (api.ReleaseReply, error) {
-	want := release.Wanted{Stack: stack, Services: object.Copy(req.Services), Prune: req.Prune, Inactive: req.Inactive, Unset: req.Unset, StopJobs: req.StopJobs}
-	others := api.StackObjects{Networks: req.Networks, Secrets: req.Secrets, Configs: req.Configs}
+	s, err := a.State.Read(ctx)
+	if err != nil {
+		return api.ReleaseReply{}, err
+	}
+	others := api.StackObjects{Services: req.Services, Networks: req.Networks, Secrets: req.Secrets, Configs: req.Configs}
+	others, copyNotes, err := stackcopy.Isolate(s, stack, others, req.Copy, admin.Caller(ctx).Role)
+	if err != nil {
+		return api.ReleaseReply{}, err
+	}
+	want := release.Wanted{Stack: stack, Services: object.Copy(others.Services), Prune: req.Prune, Inactive: req.Inactive, Unset: req.Unset, StopJobs: req.StopJobs}
 	plan, err := a.Plans.PlanStack(ctx, want, others, req)
 	if err != nil {
 		return api.ReleaseReply{}, err
@@ -53,6 +62,7 @@ func (a *API) planDeploy(ctx context.Context, stack string, req api.ReleaseReque
 	if plan, err = a.upload(ctx, plan, want, others); err != nil {
 		return api.ReleaseReply{}, err
 	}
+	plan.Notes = slices.Concat(copyNotes, plan.Notes)
 	r := plan.Release
 	r.Mounts = req.Mounts
 	r.Atomic, r.AtOnce = req.Atomic, req.AtOnce
@@ -135,6 +145,9 @@ func checkRequest(stack string, req api.ReleaseRequest) error {
 	if len(req.Services) == 0 {
 		return httpapi.Invalid("a release needs at least one service")
 	}
+	if req.Copy.From != "" {
+		return httpapi.Invalid("Copy.From: a release copies no data, so first send the Compose file to /skep/stacks/%.200s/copy", stack)
+	}
 	if len(req.Commit) > maxCommit {
 		return httpapi.Invalid("Commit: expected the ID of a commit, with at most %d characters", maxCommit)
 	}
@@ -187,7 +200,7 @@ func (a *API) deployFile(ctx context.Context, stack string, req api.StackRequest
 		Services: wanted.Services, File: file, Logins: req.Logins, Prune: req.Prune, Decided: wanted.Decided,
 		KeepImages: wanted.KeepImages, PullImages: wanted.PullImages, Atomic: !req.Partly,
 	}
-	request.Inactive = wanted.Inactive
+	request.Inactive, request.Copy = wanted.Inactive, req.Copy
 	request.Networks, request.Secrets, request.Configs = wanted.Networks, wanted.Secrets, wanted.Configs
 	request.Mounts = wanted.Mounts
 	if err = a.createVolumes(ctx, wanted); err != nil {

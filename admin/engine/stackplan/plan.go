@@ -42,6 +42,7 @@ func (a *API) Routes() []admin.Route {
 	return []admin.Route{
 		// Audited, because a plan shows whether a secret has the data that was sent.
 		a.Router.Write(admin.Operator, "POST /skep/stacks/{name}/plan", a.planStack),
+		a.Router.Write(admin.Admin, "POST /skep/stacks/{name}/copy", a.copyStack),
 		a.Router.Read("GET "+api.ImageVolumesPath, a.imageVolumes),
 	}
 }
@@ -93,14 +94,18 @@ func (a *API) PlanFile(ctx context.Context, name string, req api.StackRequest) (
 			return wanted, api.StackPlan{}, err
 		}
 	}
+	isolated, copyNotes, err := a.planCopy(ctx, before, name, wanted, req.Copy)
+	if err != nil {
+		return wanted, api.StackPlan{}, err
+	}
 	images := api.ReleaseRequest{Logins: req.Logins, KeepImages: wanted.KeepImages, PullImages: wanted.PullImages, Built: req.Built}
 	if req.OnlyCheck {
 		images.ResolveImage = api.ResolveNever
 	}
-	want := release.Wanted{Stack: name, Services: object.Copy(wanted.Services), Prune: req.Prune, Unset: slices.Concat(req.Unset, wanted.Unset)}
+	want := release.Wanted{Stack: name, Services: object.Copy(isolated.Services), Prune: req.Prune, Unset: slices.Concat(req.Unset, wanted.Unset)}
 	want.Unpinned = req.OnlyCheck
 	want.Inactive = wanted.Inactive
-	checked, err := a.PlanStack(ctx, want, wanted, images)
+	checked, err := a.PlanStack(ctx, want, isolated, images)
 	if err != nil {
 		return wanted, api.StackPlan{}, err
 	}
@@ -110,7 +115,7 @@ func (a *API) PlanFile(ctx context.Context, name string, req api.StackRequest) (
 	}
 	plan := api.StackPlan{
 		StackNotes: api.StackNotes{Files: wanted.Files, Warnings: slices.Concat(wanted.Warnings, checked.Warnings).Texts()},
-		Steps:      checked.Steps, Notes: slices.Concat(wanted.NewMounts, checked.Notes), Withheld: checked.Withheld, Digest: api.DigestOf(checked.Steps),
+		Steps:      checked.Steps, Notes: slices.Concat(wanted.NewMounts, copyNotes, checked.Notes), Withheld: checked.Withheld, Digest: api.DigestOf(checked.Steps),
 	}
 	if req.Env != nil {
 		plan.Variables = wanted.Variables

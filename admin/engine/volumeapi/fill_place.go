@@ -34,7 +34,7 @@ func (a *API) place(ctx context.Context, name string, specs []swarm.ServiceSpec,
 			return err
 		}
 		isPlaced := v.Home != "" || v.Move != nil
-		if isPlaced || v.Removing {
+		if isPlaced || v.Removing || volumes.AwaitsClone(v) {
 			return nil
 		}
 		users := linkedTo(s, v.Name, specs)

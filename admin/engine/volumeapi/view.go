@@ -68,6 +68,8 @@ func state(s *store.Snapshot, v *object.Volume) string {
 		return "two homes"
 	case volumes.Unused(v) && v.Error != "", isDoubted && volumes.Up(s, v.Home):
 		return "in doubt"
+	case volumes.AwaitsClone(v):
+		return "not filled"
 	case v.Home == "":
 		return "new"
 	case volumes.Unfilled(v) && homeWorks:

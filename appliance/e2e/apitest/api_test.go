@@ -209,6 +209,10 @@ func (c client) volumes() {
 	}
 	c.do("POST "+pg+"/data/"+restored+"/clone", `{"Name":"pg-before"}`)
 	c.do("POST "+pg+"/data/"+restored+"/discard", "")
+	c.do("POST "+pg+"/restore", `{"As": "old_pg"}`)
+	c.await("/skep/volumes/old_pg", `"State":"ready"`)
+	c.do("POST /skep/stacks/new/copy", `{"Copy": {"From": "old", "SameVariables": true},
+		"Compose": "{services: {db: {image: busybox, volumes: ['pg:/pg']}}, volumes: {pg: {driver: skep}}}"}`)
 
 	// At this rate the move would take minutes.
 	c.do("POST "+pg+"/move", `{"Node": "w1", "Rate": "64k"}`)

@@ -91,6 +91,7 @@ func steps() []step {
 		{name: "slow-backup", args: stack, weight: 1, applies: isCopied, do: slowBackup},
 		{name: "discard", args: stack, weight: 1, applies: upToDate, do: discard},
 		{name: "clone", args: stack, weight: 1, applies: upToDate, do: clone},
+		{name: "copy-stack", args: stack, weight: 1, applies: mayCopyStack, do: copyStack},
 		{name: "defaults", args: stack, weight: 1, applies: mayUseDefaults, do: useDefaults},
 		{name: "acknowledge", weight: 1, applies: mayAcknowledge, do: acknowledge},
 		{name: "df", args: machine, weight: 1, applies: hasDiskUsage, do: systemDF},

@@ -3,6 +3,7 @@ package walktest
 import (
 	"errors"
 	"fmt"
+	"os"
 	"slices"
 )
 
@@ -14,6 +15,7 @@ import (
 const (
 	discardedIsGone     = "discarded data is gone, and nothing else"
 	clonesAreWhole      = "kept data becomes a new volume, and the task keeps running"
+	copiesAreWhole      = "a copy of a stack has its data, and the task keeps running"
 	acknowledgedIsQuiet = "an acknowledged warning is no problem"
 )
 
@@ -84,6 +86,46 @@ func clone(w *walk, args []string) error {
 		return violated(clonesAreWhole, "the task of %s has started again", volume)
 	}
 	return w.removeChecked(name)
+}
+
+// copyFile has the volumes of [stackFile], and no task that would change them.
+const copyFile = `services:
+  db: {image: busybox, volumes: ["data:/data", "spool:/spool"], deploy: {replicas: 0}}
+volumes: {data: {driver: skep}, spool: {driver: skep}}
+`
+
+// mayCopyStack is false in the simulated world, which has only Docker's "stack deploy".
+func mayCopyStack(w *walk, args []string) bool {
+	_, isReal := w.world.(RealDisks)
+	return isReal && upToDate(w, args) && !w.upgrading
+}
+
+// copyStack makes a new stack from the live volumes of one that runs, checks its data, and removes it.
+func copyStack(w *walk, args []string) error {
+	if err := errors.Join(mend(w, nil), os.WriteFile(w.path("copy.yml"), []byte(copyFile), 0o600)); err != nil {
+		return err
+	}
+	volume := volumeOf(args[0])
+	w.checked++
+	name, serving := fmt.Sprint("check", w.checked), w.ledger.latest(volume)
+	out, ok := w.runWithin(patience, w.desk, "stack", "deploy", "--detach", "--resolve-image", "never", "-c", w.path("copy.yml"), "--from", args[0], "--allow-same-variables", name)
+	if !ok {
+		return violated(copiesAreWhole, "%s: %s", args[0], out)
+	}
+	if last, whole := w.readVolume(volumeOf(name)); !whole || len(w.filesOf(volumeOf(name))) == 0 {
+		return violated(copiesAreWhole, "the copy of %s is missing, or damaged after %v", volume, last)
+	}
+	if w.listen(); w.ledger.latest(volume) != serving {
+		return violated(copiesAreWhole, "the task of %s has started again", volume)
+	}
+	if err := w.await(patience, func() error { // until the release has created the service
+		_, err := get[struct{}](w, w.desk, "/services/"+serviceOf(name))
+		return err
+	}); err != nil {
+		return err
+	}
+	w.run(w.desk, "stack", "rm", name)
+	return errors.Join(w.removeChecked(spoolOf(name)), w.removeChecked(volumeOf(name)))
 }
 
 // mayAcknowledge is false in the simulated world, whose API cannot acknowledge problems.

@@ -57,6 +57,9 @@ func homeRecords(snap *store.Snapshot, r record, was, v *object.Volume) []record
 		r.OtherNodes = []string{volumes.NodeName(snap, f.From)}
 		r.Text = fmt.Sprintf("volume %s failed over from node %s to node %s", v.Name, r.OtherNodes[0], r.Node)
 		r.Text += fmt.Sprintf(", using a copy made %s before the last contact with the old node", lasted(time.Unix(0, f.Taken), time.Unix(0, f.Heard)))
+	case was != nil && was.Move != nil && was.Move.Restore != nil && was.Move.Restore.Live:
+		r.Kind = api.EventBackup
+		r.Text = fmt.Sprintf("volume %s was copied on node %s from volume %s", v.Name, r.Node, was.Move.Restore.Volume)
 	case was != nil && was.Move != nil && was.Move.Restore != nil:
 		r.Kind = api.EventBackup
 		r.Text = fmt.Sprintf("volume %s was restored on node %s from backup %.8s", v.Name, r.Node, was.Move.Restore.Snapshot)

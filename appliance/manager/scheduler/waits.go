@@ -43,6 +43,8 @@ func unmountable(s *store.Snapshot, v *object.Volume) wait {
 		return lasting(fmt.Sprintf("volume %s is on both %s and %s: choose one with 'skep volume promote %[1]s --node NODE'", v.Name, home, volumes.NodeName(s, v.Rival)))
 	case v.Move != nil:
 		return moving(s, v)
+	case volumes.AwaitsClone(v):
+		return lasting(volumes.WhyNotCloned(v))
 	case v.Error != "" && volumes.Unused(v):
 		return lasting(fmt.Sprintf("volume %s has no data yet, and will not be started empty: %s", v.Name, v.Error))
 	case v.Error != "":

@@ -201,3 +201,7 @@ func (n volumeNodes) Fetch(ctx context.Context, node string, _ *object.Revision)
 func (n volumeNodes) Stat(ctx context.Context, node, _ string) (volumerpc.PathKind, error) {
 	return volumerpc.PathFile, n.call(ctx, node, 0, func() error { return nil })
 }
+
+func (volumeNodes) Clone(context.Context, string, volumerpc.CloneRequest, volumerpc.Progress) error {
+	return errdefs.ErrNotImplemented // the simulation deploys no stacks
+}

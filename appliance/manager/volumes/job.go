@@ -274,6 +274,9 @@ func (j *job) finish(ctx context.Context) (effect, error) {
 
 func (j *job) unpack(ctx context.Context) (effect, error) {
 	from := j.v.Move.Restore
+	if from.Live {
+		return j.clone(ctx)
+	}
 	repo, err := repository(j.snap, from.Target, from.Volume)
 	if err != nil {
 		return nil, err

@@ -94,7 +94,10 @@ func (p *pass) stepsFor(v *object.Volume) (steps []step) {
 	}
 	restores := v.Move != nil && v.Move.Restore != nil
 	unpacks := restores && v.Move.Phase == object.MoveCopying && !v.Removing
-	if unpacks {
+	switch {
+	case restores && v.Move.Restore.Live:
+		steps = p.cloneSteps(v)
+	case unpacks && !p.awaitsLoader(v):
 		add(unpack, v.Move.To, v.Move.ID) // a restore needs no home that works
 	}
 	switch {

@@ -175,7 +175,9 @@ func (ctl *controller) end(j *job, err, fatal error) error {
 		ctl.disks.end(p)
 	}
 	if j.action == unpack {
-		ctl.disks.invalidate(place{j.ref.ID, j.node})
+		for _, id := range j.ids() {
+			ctl.disks.invalidate(place{id, j.node})
+		}
 	}
 	ctl.noteOutcome(j, err)
 	switch {

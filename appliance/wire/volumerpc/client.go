@@ -111,6 +111,15 @@ func (c *Client) Unpack(ctx context.Context, node string, ref Ref, repo Reposito
 	return r.Result, err
 }
 
+// Clone implements [Nodes].
+func (c *Client) Clone(ctx context.Context, node string, req CloneRequest, progress Progress) error {
+	call, err := c.begin(ctx, node, request{Op: opClone, Clone: req}, progress)
+	if err == nil {
+		_, err = call.wait(ctx)
+	}
+	return err
+}
+
 // Copy implements [Nodes]. The source is asked once the target has agreed, so that no task is
 // frozen for a sync that is refused.
 func (c *Client) Copy(ctx context.Context, r SyncRequest, progress Progress) (Result, error) {

@@ -168,6 +168,13 @@ type SyncRequest struct {
 	MaxIdle time.Duration `json:"-"`
 }
 
+// CloneRequest is a request to copy homes for new volumes.
+type CloneRequest struct {
+	// From has the home for each new volume, by the index in To.
+	From, To []Ref
+	MaxPause time.Duration
+}
+
 // Result describes data that has arrived and is synced.
 type Result struct {
 	// Taken is the instant that it shows by the clock of its source, in Unix nanoseconds. It is 0
@@ -278,6 +285,8 @@ type Nodes interface {
 	Backups(ctx context.Context, node string, repo Repository) ([]object.Backup, error)
 	// Unpack restores a backup into the directory with the role Unpacked, after a check for room.
 	Unpack(ctx context.Context, node string, ref Ref, repo Repository, snapshot string, progress Progress) (Result, error)
+	// Clone is Unpack for a snapshot of homes on the same node, which are all frozen at once.
+	Clone(ctx context.Context, node string, req CloneRequest, progress Progress) error
 	// Load is Unpack for a dump: the directory gets the files that the service makes of it.
 	Load(ctx context.Context, node string, req RestoreTest, progress Progress) (Result, error)
 	// Verify tries a backup out, and changes no volume. The error is errdefs.ErrDataLoss if the

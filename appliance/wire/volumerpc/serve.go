@@ -43,6 +43,7 @@ type Node interface {
 	Backup(ctx context.Context, req BackupRequest) (*object.Backup, error)
 	Backups(ctx context.Context, repo Repository) ([]object.Backup, error)
 	Unpack(ctx context.Context, ref Ref, repo Repository, snapshot string, progress Progress) (Result, error)
+	Clone(ctx context.Context, req CloneRequest, progress Progress) error
 	Load(ctx context.Context, req RestoreTest, progress Progress) (Result, error)
 	Verify(ctx context.Context, req RestoreTest) (Proof, error)
 }
@@ -152,6 +153,8 @@ func (h handler) transfer(ctx context.Context, l *link, req request) (r reply, e
 		err = h.node.Send(ctx, l, req.Sync, progressTo(l))
 	case opReceive:
 		r.Result, err = h.node.Receive(ctx, l, req.Sync, func() { progressTo(l)(0, 0) })
+	case opClone:
+		err = h.node.Clone(ctx, req.Clone, progressTo(l))
 	case opBackup, opBackups, opUnpack, opLoad, opVerify:
 		return h.atRepository(ctx, l, req)
 	default:

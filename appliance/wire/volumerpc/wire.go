@@ -40,6 +40,7 @@ const (
 	opBackup     = "backup"
 	opBackups    = "backups"
 	opUnpack     = "unpack"
+	opClone      = "clone"
 	opLoad       = "load"
 	opVerify     = "verify"
 	opSetLease   = "set-lease"
@@ -68,6 +69,7 @@ type request struct {
 	Place       *place           `json:",omitzero"`
 	Snapshot    string           `json:",omitzero"`
 	RestoreTest RestoreTest      `json:"Trial,omitzero"`
+	Clone       CloneRequest     `json:",omitzero"`
 	Lease       LeaseChange      `json:",omitzero"`
 	Image       *object.Revision `json:",omitzero"`
 	Path        string           `json:",omitzero"`
