@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"time"
 
 	"github.com/containerd/errdefs"
 
@@ -21,8 +22,9 @@ type frost struct {
 	holds int
 	// over is closed when the last of them ends; nil without one.
 	over chan struct{}
-	// count is the number of freezes so far.
-	count int
+	// since is when the present freeze began, and total the length of those before it.
+	since time.Time
+	total time.Duration
 	// stopping counts the stops and kills that are under way.
 	stopping int
 }
@@ -94,15 +96,15 @@ func (c *instance) holdFrozen(ctx context.Context, table *procs.Table) (thaw fun
 		return nil, errkind.Errorf(errdefs.ErrConflict, "container %.12s is stopping", c.id)
 	}
 	if f.over == nil {
+		began := time.Now()
 		if err = table.Hold(ctx, c.id, c.Status().Paused); err != nil {
 			table.Release(c.id, c.Status().Paused)
 			return nil, err
 		}
-		f.over, f.holds = make(chan struct{}), 0
+		f.over, f.holds, f.since = make(chan struct{}), 0, began
 	}
 	over := f.over
 	f.holds++
-	f.count++
 	return func() error {
 		f.mu.Lock()
 		defer f.mu.Unlock()
@@ -126,6 +128,7 @@ func (c *instance) meltLocked(table *procs.Table) {
 		table.Release(c.id, c.Status().Paused)
 		close(f.over)
 		f.over = nil
+		f.total += time.Since(f.since)
 	}
 }
 
@@ -143,10 +146,10 @@ func (c *instance) melt(table *procs.Table) (done func()) {
 	}
 }
 
-// awaitThaw waits for the end of the freezes in effect, and returns the number of all so far.
-func (f *frost) awaitThaw(ctx context.Context) int {
+// awaitThaw waits for the end of the freezes in effect, and returns the length of all so far.
+func (f *frost) awaitThaw(ctx context.Context) time.Duration {
 	f.mu.Lock()
-	over, count := f.over, f.count
+	over := f.over
 	f.mu.Unlock()
 	if over != nil {
 		select {
@@ -154,5 +157,7 @@ func (f *frost) awaitThaw(ctx context.Context) int {
 		case <-ctx.Done():
 		}
 	}
-	return count
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.total
 }

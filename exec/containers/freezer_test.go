@@ -20,10 +20,12 @@ import (
 
 	"skep/exec/containers"
 	"skep/exec/containers/procs"
+	"skep/exec/stdio"
 	"skep/exec/syspaths"
 	"skep/exec/taskerr"
 	"skep/exec/volumes"
 	"skep/store/needs"
+	"skep/store/pace"
 )
 
 var pg = volumes.Ref{ID: "id1", Name: "pg", Epoch: 1}
@@ -216,4 +218,39 @@ func TestFreeze_WaitsForASlowDiskAsLongAsItMay(t *testing.T) {
 	thaw, err = e.Freeze(t.Context(), "pg")
 	succeed(t, err)
 	succeed(t, thaw())
+}
+
+func TestFreeze_AgainAndAgainLetsCommandsAndSlowHealthChecksRun(t *testing.T) {
+	w := newWorld(t)
+	e := w.engine(t)
+	r := onVolume("deaf")
+	r.Healthcheck = &container.HealthConfig{
+		Test: []string{"CMD", "/testbox", "ms", "600", "exists", "/tmp/ok"}, Interval: 50 * time.Millisecond, Retries: 1,
+	}
+	id := create(t, e, r)
+	start(t, e, id)
+	ctx, cancel := context.WithCancel(t.Context())
+	var freezing sync.WaitGroup
+	defer freezing.Wait()
+	defer cancel()
+	freezing.Go(func() {
+		for pace.Pause(ctx, 200*time.Millisecond) == nil {
+			if thaw, err := e.Freeze(ctx, "pg"); err == nil {
+				_ = thaw()
+			}
+		}
+	})
+	is := func(want container.HealthStatus) func() bool {
+		return func() bool { h := inspect(t, e, id).State.Health; return h != nil && h.Status == want }
+	}
+	eventually(t, "unhealthy", is(container.Unhealthy))
+
+	// A freeze may begin between the creation of a command and its start.
+	command, err := e.CreateExec(ctx, id, container.ExecCreateRequest{Cmd: []string{"/testbox", "write", "/tmp/ok", "x", "exit", "0"}})
+	succeed(t, err)
+	thaw, err := e.Freeze(ctx, "pg")
+	succeed(t, err)
+	time.AfterFunc(300*time.Millisecond, func() { _ = thaw() })
+	succeed(t, e.StartExec(ctx, command, false, 0, 0, stdio.Streams{}))
+	eventually(t, "healthy", is(container.Healthy))
 }

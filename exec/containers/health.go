@@ -36,7 +36,7 @@ func (e *Engine) checkHealth(ctx context.Context, c *instance) {
 			timer.Stop()
 			return
 		}
-		freezes := c.frost.awaitThaw(ctx)
+		frozenBefore := c.frost.awaitThaw(ctx)
 		if c.Status().Paused {
 			continue
 		}
@@ -45,14 +45,20 @@ func (e *Engine) checkHealth(ctx context.Context, c *instance) {
 		if ctx.Err() != nil {
 			return
 		}
-		if c.frost.awaitThaw(ctx) != freezes {
-			continue // a snapshot has held the check up
+		if frozen := c.frost.awaitThaw(ctx) - frozenBefore; failedByFreeze(res, frozen) {
+			continue
 		}
 		was, is := c.noteHealth(res, h.Retries, begin.Sub(started) < h.StartPeriod)
 		if was != is {
 			e.events.Container(c, events.Action("health_status: "+string(is)))
 		}
 	}
+}
+
+// failedByFreeze reports whether snapshots may be why a check has failed. A container may be frozen briefly every second,
+// so a check that takes longer always meets a freeze, and must count all the same.
+func failedByFreeze(res *container.HealthcheckResult, frozen time.Duration) bool {
+	return res.ExitCode != 0 && frozen > res.End.Sub(res.Start)/10
 }
 
 func (c *instance) healthStatus() container.HealthStatus {
