@@ -28,9 +28,6 @@ const measureFor = 15 * time.Second
 func (h *Host) DataDirs(ctx context.Context, m volumerpc.Measure) (all []rules.DataDir) {
 	ctx, cancel := context.WithTimeout(ctx, cmp.Or(m.HomesFor, measureFor))
 	defer cancel()
-	if m.All {
-		h.listed.Store(new(time.Now())) // see timeToChoose
-	}
 	if err := h.volumes.EndRehearsal(); err != nil {
 		h.log.WarnContext(ctx, "could not convert the volumes of a restore test to local volumes", "err", err)
 	}
@@ -52,7 +49,11 @@ func (h *Host) DataDirs(ctx context.Context, m volumerpc.Measure) (all []rules.D
 		}
 		all = append(all, out)
 	}
-	return h.appendEarlierStates(all)
+	all = h.appendEarlierStates(all)
+	if m.All {
+		h.noteListed(all)
+	}
+	return all
 }
 
 // prepareForPromotion sets aside the data directory with the given key, because the store can make such data the

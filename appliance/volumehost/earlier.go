@@ -71,8 +71,8 @@ type history struct {
 	prepared sync.Map
 	// joinTried has when the join of each past began, by its directory.
 	joinTried sync.Map
-	// listed is when a user last asked for all data.
-	listed atomic.Pointer[time.Time]
+	// listed is the response when a user last asked for all data.
+	listed atomic.Pointer[listing]
 }
 
 // histories returns the directories that have earlier states, or have had some.
@@ -110,17 +110,31 @@ func (h *history) appendEarlierStates(listed []rules.DataDir) []rules.DataDir {
 	return listed
 }
 
-// A user who has listed the states needs time to choose one, so thin deletes none for timeToChoose after a
+// A user who has listed the states needs time to choose one, so thin deletes none of them for timeToChoose after a
 // listing. The dashboard lists them again and again, so thin still deletes those beyond mostWhileChoosing.
 const (
 	timeToChoose      = 10 * time.Minute
 	mostWhileChoosing = 100
 )
 
+// listing has the instants that a user was shown at a time.
+type listing struct {
+	at       time.Time
+	instants map[int64]bool
+}
+
+func (h *history) noteListed(dirs []rules.DataDir) {
+	l := &listing{at: time.Now(), instants: map[int64]bool{}}
+	for _, d := range dirs {
+		l.instants[d.Taken] = true
+	}
+	h.listed.Store(l)
+}
+
 // thin deletes the earlier states of a copy that the rules of retention.go no longer keep.
 func (h *history) thin(ctx context.Context, held volumes.Held) error {
 	listed := h.listed.Load()
-	isChoosing := listed != nil && time.Since(*listed) < timeToChoose
+	isChoosing := listed != nil && time.Since(listed.at) < timeToChoose
 	wanted := h.keptByOtherVolumes(held)
 	if b := h.bases.of(held.ID); b != nil {
 		wanted[b.since] = true
@@ -130,10 +144,14 @@ func (h *history) thin(ctx context.Context, held volumes.Held) error {
 			wanted[b.state.Taken] = true
 		}
 		instants := slices.DeleteFunc(surplus(moments(states), held.Taken), func(taken int64) bool { return wanted[taken] })
-		if isChoosing {
-			return instants[:min(len(instants), max(len(states)-mostWhileChoosing, 0))]
+		if !isChoosing {
+			return instants
 		}
-		return instants
+		// The states of later syncs go as usual. With a sync every second, they would soon crowd out the listed ones.
+		unlisted := slices.DeleteFunc(slices.Clone(instants), func(taken int64) bool { return listed.instants[taken] })
+		shown := slices.DeleteFunc(instants, func(taken int64) bool { return !listed.instants[taken] })
+		tooMany := max(len(states)-len(unlisted)-mostWhileChoosing, 0)
+		return append(unlisted, shown[:min(len(shown), tooMany)]...)
 	})
 }
 

@@ -408,3 +408,26 @@ func TestDrop_KeepsAPinnedStateDespiteAReadError(t *testing.T) {
 		t.Error("the state before the loss is gone")
 	}
 }
+
+func TestEarlierStates_ThatWereListedOutlastManySyncs(t *testing.T) {
+	c, a, _ := pair(t)
+	syncTimes := func(count int) {
+		for i := range count {
+			a.put(t, fmt.Sprint(i%10))
+			_, err := c.Copy(t.Context(), syncRequest(1, "a", "b", volumerpc.Instant), nil)
+			must(t, err)
+		}
+	}
+	syncTimes(3)
+	listed := append(dataDirsOnB(t, c, rules.Earlier), dataDirsOnB(t, c, rules.Copy)...)
+	syncTimes(20)
+	kept := dataDirsOnB(t, c, rules.Earlier)
+	for _, d := range listed {
+		if !slices.ContainsFunc(kept, func(k rules.DataDir) bool { return k.Taken == d.Taken }) {
+			t.Errorf("the listed state %s is gone", d.Key)
+		}
+	}
+	if later := len(kept) - len(listed); later > 10 {
+		t.Errorf("%d states of the 20 later syncs are kept", later)
+	}
+}
