@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -48,6 +49,7 @@ type mirrors struct {
 	log        *slog.Logger
 
 	tracers writes.Tracers
+	rests   freezeRests
 
 	mu sync.Mutex
 	// open has the mirrors that this process has used, by the volume's ID.
@@ -179,14 +181,20 @@ func (m *mirrors) snapshotAll(ctx context.Context, homes []volumes.Held, idle ma
 
 func (m *mirrors) snapshotOnce(ctx context.Context, homes []volumes.Held, all []*treesync.Mirror, maxPause time.Duration) (time.Time, error) {
 	thaw := func() error { return nil } // until the freeze has begun
+	var frozen atomic.Int64             // a timer may thaw
 	taken, err := treesync.Snapshot(ctx, all, func(ctx context.Context) (func(), error) {
+		began := time.Now()
 		end, err := m.freezeAll(ctx, homes)
 		if err != nil {
 			return nil, err
 		}
 		thaw = end
-		return func() { _ = end() }, nil // its error is read below
+		return func() {
+			_ = end() // its error is read below
+			frozen.Add(int64(time.Since(began)))
+		}, nil
 	}, maxPause)
+	m.rests.note(homes, time.Duration(frozen.Load()), time.Now())
 	// thaw fails if a container may have written during the freeze. The mirrors are then inconsistent.
 	return taken, errors.Join(err, thaw())
 }

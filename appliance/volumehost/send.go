@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"sync/atomic"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -26,6 +27,8 @@ type sender struct {
 	log       *slog.Logger
 	instants  instants
 	receivers receivers
+	// watched counts the running calls of AwaitChange.
+	watched atomic.Int64
 }
 
 // Send implements [volumerpc.Node].

@@ -6,8 +6,9 @@ import (
 	"skep/exec/fstree"
 )
 
-// maxChanges is how many snapshots a copy may miss before a busy file has to be compared with it.
-const maxChanges = 32
+// A copy may miss minChanges snapshots before a busy file has to be compared with it. Snapshots may come every second,
+// and are small then, so it may miss up to maxChanges if they have at most maxRanges together.
+const minChanges, maxChanges, maxRanges = 32, 600, 32 << 10
 
 // past is what the last snapshots have changed in a file of a mirror. It is never changed, so views can share it.
 type past struct {
@@ -23,11 +24,18 @@ type change struct {
 	written, checked fstree.Ranges
 }
 
+func (c change) ranges() int { return len(c.written) + len(c.checked) }
+
 func (p past) with(c change) past {
-	if len(c.written)+len(c.checked) == 0 {
+	if c.ranges() == 0 {
 		return p
 	}
-	if len(p.changes) == maxChanges {
+	ranges := 0
+	for _, old := range p.changes {
+		ranges += old.ranges()
+	}
+	for len(p.changes) >= maxChanges || len(p.changes) >= minChanges && ranges > maxRanges {
+		ranges -= p.changes[0].ranges()
 		p = past{max(p.since, p.changes[0].number), p.changes[1:]}
 	}
 	return past{p.since, slices.Concat(p.changes, []change{c})}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
+	"errors"
 	"fmt"
 	"time"
 
@@ -30,4 +31,33 @@ func Stamps(ctx context.Context, dir string) (digest string, settled time.Time, 
 		return err
 	})
 	return hex.EncodeToString(sum.Sum(nil)), settled, err
+}
+
+// ChangedSince reports whether the timestamps in a tree show a change at or after an instant. It is only a hint: a write
+// through a mapping to a page that is already dirty sets no timestamp.
+func ChangedSince(ctx context.Context, dir string, instant time.Time) (bool, error) {
+	const tick = 20 * time.Millisecond // the clock of a file system lags by up to half of that
+	if clockWasSetBack := instant.After(time.Now()); clockWasSetBack {
+		return true, nil
+	}
+	tree, err := fstree.OpenRoot(dir)
+	if err != nil {
+		return false, err
+	}
+	defer tree.Close()
+	err = walk(ctx, tree, func(e *fstree.Entry) error {
+		changed, lag := time.Unix(e.Stamp.Ctime.Sec, e.Stamp.Ctime.Nsec), tick
+		if countsWholeSeconds := e.Stamp.Ctime.Nsec == 0; countsWholeSeconds {
+			lag = fstree.Margin
+		}
+		// A timestamp in the future is from before the clock was set back.
+		if changed.After(instant.Add(-lag)) && changed.Before(time.Now().Add(tick)) && !e.Mount {
+			return ErrChanged
+		}
+		return nil
+	})
+	if errors.Is(err, ErrChanged) {
+		return true, nil
+	}
+	return false, err
 }

@@ -4,6 +4,7 @@ func ofDatabase() []metric {
 	const (
 		large = "VolumeDatabase/5GB "
 		small = "VolumeDatabase/0.5GB "
+		quick = "VolumeLoss "
 		sent  = "what the home sends"
 		alone = "ext4 without copies"
 	)
@@ -50,5 +51,20 @@ func ofDatabase() []metric {
 			name: "failover from a dead disk", method: "from the failure of the home's file system to that database's next commit",
 			value: large + "dead-disk-s", unit: "s", figure: atMost(60),
 		},
+		{
+			name: "writes lost with `failover: auto`", method: "that database without `every`; the most in three power cuts that drop unsynced writes, by a client that records its commits",
+			value: quick + "lost-s", unit: "s", figure: atMost(2),
+		},
+		{name: "oldest copy with `failover: auto`", method: "what a power cut at the worst moment of a minute would have lost", value: quick + "oldest-s", unit: "s"},
+		{
+			name: "commits with `failover: auto`", method: "in that minute; the client does not make up for the updates that it misses",
+			value: quick + "quick-tps", unit: "/s", peer: alone, peerValue: quick + "alone-tps", ratio: atLeast(0.95),
+		},
+		{name: "sent for each commit", method: "all that leaves the home's network card in that minute", value: quick + "quick-home-sent-kB", unit: "kB"},
+		{
+			name: "written to the home's disk for each commit", method: "with PostgreSQL's own writes",
+			value: quick + "quick-home-disk-written-kB", unit: "kB", peer: alone, peerValue: quick + "alone-home-disk-written-kB",
+		},
+		{name: "written to the standby's disk for each commit", method: "with its earlier states", value: quick + "quick-standby-disk-written-kB", unit: "kB"},
 	}
 }

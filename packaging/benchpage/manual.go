@@ -35,6 +35,8 @@ func felt() []feltFigure {
 		{"A database is frozen for a copy", "longest freeze of a database |", "The longest of 30 syncs: 5 GB on ext4, 50 random updates a second, 1 GiB of memory, a disk of 125 MiB/s"},
 		{"Such a sync reads", "read from the home's disk |", "From the home's disk, with PostgreSQL's own reads"},
 		{"That database commits", "commits during the syncs |", "With `every: 10s`; the client does not make up for a pause"},
+		{"It loses in a power cut", "writes lost with `failover: auto` |", "With `failover: auto` and no `every`; the most in three power cuts"},
+		{"It commits meanwhile", "commits with `failover: auto` |", "The client does not make up for a pause"},
 		{"PostgreSQL commits with the default copy", "commits with the default copy |", "pgbench with four clients; twelve alternating pairs of 4 s, between syncs"},
 		{"A task with 200,000 idle files is frozen", "longest freeze with idle files |", "The longest of ten syncs, beside that database"},
 		{"A database pauses while its volume moves", "pause of a move |", "1 GB in 10,000 files, to its standby, with 1 % changed"},

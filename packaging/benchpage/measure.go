@@ -80,6 +80,7 @@ func single() []benchmark {
 		{"appliance/e2e/volumetest", "^BenchmarkVolumeReboot$", "1x"},
 		{"appliance/e2e/volumetest", "^BenchmarkVolumeMemory$", "1x"},
 		{"appliance/e2e/volumetest", "^BenchmarkVolumeDatabase$", "1x"},
+		{"appliance/e2e/volumetest", "^BenchmarkVolumeLoss$", "1x"},
 		{"appliance/e2e/historytest", "^BenchmarkHistory(Recording|Series)$", "1x"},
 		{"appliance/e2e/migratetest", "^BenchmarkMigratePause$", "1x"},
 		{"appliance/e2e/growthtest", "^BenchmarkGrowth$//^tasks=100000?$", "1x"},

@@ -18,6 +18,9 @@ type Protection struct {
 	DefaultCopy bool
 	// Every is the interval at which the standby copies are updated.
 	Every time.Duration
+	// Quick is set if a volume that changes is also synced in between, as often as its nodes can afford. That is so with
+	// Failover, unless an option sets the interval.
+	Quick bool
 	// Failover lets a standby take over by itself, if that loses at most MaxLoss of writes.
 	Failover bool
 	MaxLoss  time.Duration
@@ -46,6 +49,8 @@ func (u *Usage) Protection(v *object.Volume) Protection {
 			p.MaxLoss = o.MaxLoss
 		}
 	}
+	setsInterval := func(m *object.Volume) bool { return Effective(m)["every"] != "" }
+	p.Quick = p.Failover && !slices.ContainsFunc(u.Group(v), setsInterval)
 	p.DefaultCopy = p.Copies == 1 && hasData && takesDefaultCopy(v)
 	if refusesCopies(v) {
 		p.Copies = 1

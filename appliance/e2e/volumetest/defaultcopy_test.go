@@ -17,7 +17,7 @@ func BenchmarkVolumeDefaultCopy(b *testing.B) {
 	r.Hardware = func(string) nodetest.Hardware { return nodetest.Hardware{FileSystem: "ext4", DiskBytes: 16 << 30} }
 	w := newStandingOn(r)
 	w.db.run("pgbench", "--initialize", "--quiet", "--scale="+strconv.Itoa(max(10 / *shrink, 1)))
-	w.skep().Run("volume", "update", pg, "--rm", "failover", "--rm", "every")
+	w.skep().Run("volume", "update", pg, "--rm", "failover")
 
 	const pairs, length = 12, 4 * time.Second
 	sums := map[bool]float64{}

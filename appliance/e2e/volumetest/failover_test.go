@@ -47,7 +47,9 @@ func newStandingOn(r *rig) standing {
 // ready returns the volume once it would fail over, with a copy that is newer than the call.
 func (w standing) ready() api.Volume {
 	w.tb.Helper()
-	w.awaitCopy(pg, time.Now())
+	now := time.Now()
+	w.db.query("SELECT txid_current()") // an idle database gets no sync for minutes
+	w.awaitCopy(pg, now)
 	return w.await(pg, "is ready to fail over", func(v api.Volume) bool { return v.State == "ready to fail over" })
 }
 

@@ -91,7 +91,7 @@ func newLargeDatabase(b *testing.B, gigabytes float64) largeDatabase {
 	}
 	d := largeDatabase{standing: newStandingOn(r), b: b, rows: int(gigabytes * rowsPerGigabyte)}
 	d.db.pace = time.Second / 50
-	d.skep().Run("volume", "update", pg, "--rm", "failover", "--rm", "every", "-o", "copies=1")
+	d.skep().Run("volume", "update", pg, "--rm", "failover", "-o", "copies=1")
 	d.moveTo(pg, "mgr2")
 	d.db.query("ALTER SYSTEM SET max_wal_senders = 0")
 	d.db.query("ALTER SYSTEM SET wal_level = minimal")

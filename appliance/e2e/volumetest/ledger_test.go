@@ -81,8 +81,8 @@ func (l *ledger) awaitMore(tb testing.TB) {
 type loss struct{ from, to time.Time }
 
 // check fails unless read returns the number of every record that was acknowledged before the call.
-// It forgets those that were allowed to be lost.
-func (l *ledger) check(tb testing.TB, allowed loss, read func() string) {
+// It forgets those that were allowed to be lost, and returns when the first of them was acknowledged.
+func (l *ledger) check(tb testing.TB, allowed loss, read func() string) (firstLost time.Time) {
 	tb.Helper()
 	l.mu.Lock()
 	missing := maps.Clone(l.acked)
@@ -100,6 +100,10 @@ func (l *ledger) check(tb testing.TB, allowed loss, read func() string) {
 			tb.Fatalf("%d of %d records are missing, among them %d, which was acknowledged at %v; allowed: %v", len(missing), total, n, at, allowed)
 		}
 		delete(l.acked, n)
+		if firstLost.IsZero() || at.Before(firstLost) {
+			firstLost = at
+		}
 	}
 	tb.Logf("%d of %d acknowledged records are there", total-len(missing), total)
+	return firstLost
 }

@@ -56,10 +56,15 @@ type disks struct {
 	// counts the steps that are running on a place.
 	touched map[place]uint64
 	busy    map[place]int
+	// quick has the last quick sync that has reached a place.
+	quick map[place]quickResult
 }
 
 func newDisks() *disks {
-	return &disks{inventories: map[string]nodeInventory{}, unreliable: map[string]nodeInventory{}, touched: map[place]uint64{}, busy: map[place]int{}}
+	return &disks{
+		inventories: map[string]nodeInventory{}, unreliable: map[string]nodeInventory{}, touched: map[place]uint64{}, busy: map[place]int{},
+		quick: map[place]quickResult{},
+	}
 }
 
 func (d *disks) tick() uint64 {

@@ -51,8 +51,10 @@ type job struct {
 	// first is set if the target has no complete copy yet, so that the job may take hours.
 	first bool
 	// failures counts the earlier attempts at this step.
-	failures    int
-	began       time.Time
+	failures int
+	began    time.Time
+	// taken is the snapshot time that all copies of a refresh have got, or 0. It is set when the job has finished.
+	taken       int64
 	cancel      context.CancelFunc
 	done, total atomic.Int64
 }

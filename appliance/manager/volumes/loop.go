@@ -46,6 +46,8 @@ type controller struct {
 	// jobs has the steps that are running, and failed those that wait for another attempt.
 	jobs   map[step]*job
 	failed map[step]failure
+	// paces has the timing of each step that is a quick sync.
+	paces map[step]*quickPace
 	// running has the background requests in progress, and results the last outcome of those that are still needed.
 	running map[bgKey]bool
 	results map[bgKey]bgResult
@@ -65,7 +67,7 @@ type controller struct {
 func Run(ctx context.Context, cfg Config) error {
 	ctl := &controller{
 		Config: cfg, disks: newDisks(), asking: map[string]bool{}, jobs: map[step]*job{}, failed: map[step]failure{},
-		running: map[bgKey]bool{}, results: map[bgKey]bgResult{}, ended: make(chan func() error),
+		paces: map[step]*quickPace{}, running: map[bgKey]bool{}, results: map[bgKey]bgResult{}, ended: make(chan func() error),
 	}
 	ctl.grantor = lease.NewGrantor(ctl.leaseKey, cfg.Leads)
 	ctl.disks.began = time.Now()
@@ -87,7 +89,7 @@ func Run(ctx context.Context, cfg Config) error {
 // runPass runs one pass, and returns when the next one is due. If the pass changes records, the next one follows at
 // once. Requests to nodes start only when no record changes, so they are always based on committed state.
 func (ctl *controller) runPass(ctx context.Context, s *store.Snapshot) (next time.Time, err error) {
-	idle := s.Volumes.Len() == 0 && len(ctl.jobs) == 0 && !ctl.disks.anyLeases()
+	idle := s.Volumes.Len() == 0 && len(ctl.jobs) == 0 && len(ctl.paces) == 0 && !ctl.disks.anyLeases()
 	if idle {
 		clear(ctl.disks.inventories)
 		clear(ctl.disks.unreliable)
@@ -109,6 +111,7 @@ func (ctl *controller) runPass(ctx context.Context, s *store.Snapshot) (next tim
 		ctl.pollInventory(ctx, node)
 	}
 	ctl.runSteps(ctx, p)
+	ctl.runQuickSyncs(ctx, p)
 	ctl.runBgRequests(ctx, &p.failovers)
 	return p.next, nil
 }

@@ -37,6 +37,7 @@ type reconciler struct {
 func (r *reconciler) reconcile(v *object.Volume) {
 	r.findHome(v)
 	r.listCopies(v)
+	r.recordQuickSyncs(v)
 	r.checkCopies(v)
 	// A new volume has no directory yet. Its move would wait for one, and the directory would wait for a
 	// user to decide on the earlier data, which the user cannot do during a move.
@@ -174,7 +175,7 @@ func (r *reconciler) checkCopies(v *object.Volume) {
 		}
 		// The entry of a node that has not responded stays as it is: it may be the only remaining sign that newer data
 		// exists.
-		if !r.disks.known(place{v.ID, c.Node}) || r.checkCopy(v, &c) {
+		if !r.disks.known(place{v.ID, c.Node}) || r.hasUnrecordedSync(v, &c) || r.checkCopy(v, &c) {
 			kept = append(kept, c)
 		}
 	}

@@ -41,13 +41,19 @@ func (cp *copier) refreshSteps(v *object.Volume) (steps []step) {
 		if !leadsDueBatch {
 			continue
 		}
-		var otherIDs []string
-		for _, m := range batch[1:] {
-			otherIDs = append(otherIDs, m.ID)
-		}
-		steps = append(steps, step{action: refresh, ref: refOf(v), node: c.Node, last: last, with: strings.Join(otherIDs, " ")})
+		s := refreshStep(batch, c.Node)
+		s.last = last
+		steps = append(steps, s)
 	}
 	return steps
+}
+
+func refreshStep(batch []*object.Volume, node string) step {
+	var otherIDs []string
+	for _, m := range batch[1:] {
+		otherIDs = append(otherIDs, m.ID)
+	}
+	return step{action: refresh, ref: refOf(batch[0]), node: node, with: strings.Join(otherIDs, " ")}
 }
 
 // refreshable reports whether a node's standby copy may be synced now.
@@ -145,6 +151,9 @@ type syncOutcome struct {
 func (j *job) refresh(ctx context.Context) (effect, error) {
 	began := time.Now()
 	outcomes, err := j.sendBatch(ctx)
+	if err == nil {
+		j.taken = outcomes[j.v.ID].Taken
+	}
 	return func(v *object.Volume, _ time.Time) {
 		c := rules.CopyOn(v, j.node)
 		o, tried := outcomes[v.ID]
@@ -206,6 +215,11 @@ func (j *job) sendBatch(ctx context.Context) (outcomes map[string]syncOutcome, e
 	// The largest goes first, so that the copies are from different points in time only for a short time.
 	batch := slices.Clone(j.batch)
 	slices.SortStableFunc(batch, func(a, b *object.Volume) int { return cmp.Compare(b.Size, a.Size) })
+	if j.quick {
+		// A crash is now likely to come between two syncs in any order. The copies that are ahead then have to be rebuilt
+		// from their earlier states, which must not take as long as it would for the largest.
+		slices.Reverse(batch)
+	}
 	usage := rules.NewUsage(j.snap)
 	maxPause, rate := usage.Limits(j.v)
 	maxPause = usage.SyncPause(j.v, maxPause)

@@ -49,6 +49,8 @@ type step struct {
 	// last is set for the final sync, after the tasks have stopped for a shutdown. The options rate and max_pause do not
 	// apply to it.
 	last bool
+	// quick is set for a sync between the regular ones: see quick.go.
+	quick bool
 	// settings are those of a backup or a verification: see backupSettings.
 	settings string
 	// trustsHome is set if the directory may be given up only because the home has its data.

@@ -71,16 +71,21 @@ func (ctl *controller) runSteps(ctx context.Context, p *pass) {
 	}
 	maps.DeleteFunc(ctl.failed, func(s step, f failure) bool { return ctl.jobs[s] == nil && p.now.Sub(f.at) > time.Hour })
 	for _, s := range p.steps() {
-		f, failed := ctl.failed[s]
-		v := p.byID[s.ref.ID]
-		if !ctl.admits(p, s) {
-			continue
-		}
-		if failed && !p.reached(f.at.Add(f.pause(v))) {
-			continue
-		}
-		ctl.begin(ctx, &job{step: s, nodes: ctl.Nodes, snap: p.snap, v: v, batch: p.volumesOf(s), first: p.isFirstCopy(s), failures: f.count, began: p.now})
+		ctl.beginIfAdmitted(ctx, p, s)
 	}
+}
+
+// beginIfAdmitted starts a step, unless it has to wait for other steps or after a failure.
+func (ctl *controller) beginIfAdmitted(ctx context.Context, p *pass, s step) {
+	f, failed := ctl.failed[s]
+	v := p.byID[s.ref.ID]
+	if !ctl.admits(p, s) {
+		return
+	}
+	if failed && !p.reached(f.at.Add(f.pause(v))) {
+		return
+	}
+	ctl.begin(ctx, &job{step: s, nodes: ctl.Nodes, snap: p.snap, v: v, batch: p.volumesOf(s), first: p.isFirstCopy(s), failures: f.count, began: p.now})
 }
 
 // admits reports whether a step may start, given the steps that are running.
@@ -149,11 +154,16 @@ func (ctl *controller) begin(ctx context.Context, j *job) {
 		var fatal error
 		if running.Err() != nil {
 			err = nil // the step was obsolete, so its error neither reaches the record nor counts as a failure
-		} else if e != nil {
+		} else if e != nil && !j.quick {
 			fatal = ctl.applyAll(ctx, j, e)
 		}
 		ctl.log(ctx, j, running.Err() != nil, err)
-		return func() error { return ctl.end(j, err, fatal) }
+		return func() error {
+			if j.quick {
+				ctl.endQuickSync(j, e, time.Now())
+			}
+			return ctl.end(j, err, fatal)
+		}
 	})
 }
 
@@ -199,6 +209,9 @@ func (ctl *controller) end(j *job, err, fatal error) error {
 func (ctl *controller) noteOutcome(j *job, err error) {
 	if err == nil {
 		delete(ctl.failed, j.step)
+		quick := j.step
+		quick.quick = true
+		delete(ctl.failed, quick) // a regular sync shows that quick ones can work again
 		return
 	}
 	f := failure{count: j.failures + 1, at: time.Now()}
@@ -207,6 +220,9 @@ func (ctl *controller) noteOutcome(j *job, err error) {
 		f.froze = ctl.failed[j.step].froze + 1
 		f.options = rules.Effective(j.v)
 		f.every = rules.NewUsage(j.snap).Protection(j.v).Every
+		if j.quick {
+			f.every = quickInterval
+		}
 	}
 	ctl.failed[j.step] = f
 }

@@ -57,6 +57,12 @@ func (c *Client) Close(ctx context.Context, node string, ref Ref) error {
 	return err
 }
 
+// AwaitChange implements [Nodes].
+func (c *Client) AwaitChange(ctx context.Context, node string, homes []Ref, taken int64) error {
+	_, err := c.do(ctx, node, request{Op: opAwait, Homes: homes, Taken: taken})
+	return err
+}
+
 // Demote implements [Nodes].
 func (c *Client) Demote(ctx context.Context, node string, ref Ref, taken int64) error {
 	_, err := c.do(ctx, node, request{Op: opDemote, Ref: ref, Taken: taken})

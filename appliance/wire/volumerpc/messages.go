@@ -256,6 +256,9 @@ type Nodes interface {
 	// volume as a home, closed or not, or has a copy of a higher epoch. A whole copy also refuses
 	// data that does not descend from it.
 	Copy(ctx context.Context, r SyncRequest, progress Progress) (Result, error)
+	// AwaitChange returns once one of a node's homes has probably changed since the snapshot with the time taken, and
+	// their tasks can afford another freeze. Version 1.2.0 does not support it.
+	AwaitChange(ctx context.Context, node string, homes []Ref, taken int64) error
 	// Demote turns a closed home into a whole copy of the instant taken.
 	Demote(ctx context.Context, node string, ref Ref, taken int64) error
 	// SetAside turns a directory with exactly this epoch and role into a local volume

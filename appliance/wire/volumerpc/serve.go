@@ -40,6 +40,7 @@ type Node interface {
 	// before it reads.
 	Send(ctx context.Context, conn io.ReadWriter, r SyncRequest, progress Progress) error
 	Receive(ctx context.Context, conn io.ReadWriter, r SyncRequest, ready func()) (Result, error)
+	AwaitChange(ctx context.Context, homes []Ref, taken int64) error
 	Backup(ctx context.Context, req BackupRequest) (*object.Backup, error)
 	Backups(ctx context.Context, repo Repository) ([]object.Backup, error)
 	Unpack(ctx context.Context, ref Ref, repo Repository, snapshot string, progress Progress) (Result, error)
@@ -151,6 +152,8 @@ func (h handler) transfer(ctx context.Context, l *link, req request) (r reply, e
 	switch req.Op {
 	case opSend:
 		err = h.node.Send(ctx, l, req.Sync, progressTo(l))
+	case opAwait:
+		err = h.node.AwaitChange(ctx, req.Homes, req.Taken)
 	case opReceive:
 		r.Result, err = h.node.Receive(ctx, l, req.Sync, func() { progressTo(l)(0, 0) })
 	case opClone:

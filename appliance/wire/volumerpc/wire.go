@@ -46,6 +46,7 @@ const (
 	opSetLease   = "set-lease"
 	opFetch      = "fetch"
 	opStat       = "stat"
+	opAwait      = "await-change"
 )
 
 // request has the arguments of all operations. Op says which operation it is, and the fields that it does not use are
@@ -77,6 +78,8 @@ type request struct {
 	Earlier bool `json:",omitzero"`
 	// BackedUp is that of [Nodes.List].
 	BackedUp []string `json:",omitzero"`
+	// Homes are those of [Nodes.AwaitChange].
+	Homes []Ref `json:",omitzero"`
 }
 
 // reply reports progress, until the last one has the outcome.
