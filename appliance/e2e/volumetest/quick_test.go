@@ -64,10 +64,16 @@ func TestQuickSyncs_FollowTheWritesOfATaskWithTwoVolumes(t *testing.T) {
 
 	written := strings.TrimSpace(inTask(home, "tail -n 1 /data/n"))
 	awaitSync()
-	synced = awaitSync() // the sync before it has reached both volumes
+	awaitSync() // the sync before it has reached both volumes
+	// The worst moment for a crash is between the syncs of the two.
+	logID := r.volumes()["log"].ID
+	for tries := 0; tries < 10_000 && copyTime(t, standby, v.ID).Equal(copyTime(t, standby, logID)); tries++ {
+		time.Sleep(time.Millisecond)
+	}
 	home.FailDisk(t)
 	home.PowerOff(t)
-	v = r.await("data", "has failed over", func(v api.Volume) bool { return v.Home == standby.Name })
+	t.Logf("the copies are from %v and %v", copyTime(t, standby, v.ID), copyTime(t, standby, logID))
+	r.await("data", "has failed over", func(v api.Volume) bool { return v.Home == standby.Name })
 	if !nodetest.Eventually(func() bool { return standby.CLI(t, r.Docker).Run("ps", "-q", "-f", "name=app") != "" }) {
 		t.Fatal("the task does not start on the standby")
 	}
@@ -76,5 +82,4 @@ func TestQuickSyncs_FollowTheWritesOfATaskWithTwoVolumes(t *testing.T) {
 	if isOneInstant := log == data || log == data+1; err != nil || !isOneInstant {
 		t.Errorf("the data ends with %d, and the log with %d: %v", data, log, err)
 	}
-	t.Logf("the last sync was after %v, and the failover is %+v\n%s", synced, v.LastFailover, r.skep().Run("volume", "ls", "--all"))
 }
