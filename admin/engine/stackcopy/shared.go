@@ -17,6 +17,7 @@ import (
 	"skep/admin/engine/swarmstate"
 	"skep/store/cron"
 	"skep/store/httpspec"
+	"skep/store/labelspec"
 	"skep/store/object"
 	"skep/store/volumes"
 )
@@ -116,9 +117,28 @@ func (d *deploy) dropPorts(spec *swarm.ServiceSpec) {
 		isTheirs := port.PublishedPort != 0 && (d.ownsAll() || slices.ContainsFunc(d.theirs, publishes))
 		if isTheirs {
 			d.note("Service %s does not publish port %d, which belongs to stack %s.", spec.Name, port.PublishedPort, d.sources[0])
+			dropBindings(spec.Labels, port)
 		}
 		return isTheirs
 	})
+}
+
+// dropBindings removes the addresses of a port, which the swarm refuses if the port is not published.
+func dropBindings(labels map[string]string, port swarm.PortConfig) {
+	bindings, _ := labelspec.Bindings(labels) // the plan refuses a wrong label
+	if labelspec.Addresses(bindings, port) == nil {
+		return
+	}
+	var kept []string
+	for _, b := range bindings {
+		if !b.Of(port) {
+			kept = append(kept, b.String())
+		}
+	}
+	labels[labelspec.PublishAddress] = strings.Join(kept, ",")
+	if len(kept) == 0 {
+		delete(labels, labelspec.PublishAddress)
+	}
 }
 
 func (d *deploy) dropHosts(spec *swarm.ServiceSpec) {

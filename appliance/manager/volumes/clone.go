@@ -49,5 +49,8 @@ func (j *job) clone(ctx context.Context) (effect, error) {
 			req.MaxPause = limit
 		}
 	}
-	return func(v *object.Volume, _ time.Time) { v.Move.Phase = object.MoveCopied }, j.nodes.Clone(ctx, j.node, req, j.progress)
+	if err := j.nodes.Clone(ctx, j.node, req, j.progress); err != nil {
+		return nil, fmt.Errorf("on %s: %w", rules.NodeName(j.snap, j.node), err)
+	}
+	return func(v *object.Volume, _ time.Time) { v.Move.Phase = object.MoveCopied }, nil
 }

@@ -43,6 +43,8 @@ type world struct {
 	unused bool
 	// unusedSpace has the free bytes of the nodes that report them. Their disks have 10,000.
 	unusedSpace map[string]int64
+	// format is the swarm's format level, or 0 for the base level.
+	format object.Format
 	// more adds further objects.
 	more func(*testing.T, *storetest.Local)
 }
@@ -111,7 +113,7 @@ func (w *world) inventory(node string) (inv volumerpc.Inventory) {
 func (w *world) settle(t *testing.T) string {
 	t.Helper()
 	s, d := storetest.New(t), newDisks()
-	s.Write(t, func(tx *store.Tx) { tx.Create(&object.Cluster{ID: "swarm"}) })
+	s.Write(t, func(tx *store.Tx) { tx.Create(&object.Cluster{ID: "swarm", Format: w.format}) })
 	s.Write(t, func(tx *store.Tx) {
 		for _, id := range []string{"a", "b", "c"} {
 			if w.nodes[id] != "removed" {
