@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"path"
 	"slices"
+	"strings"
 
 	"github.com/docker/cli/cli/compose/convert"
 	"github.com/docker/cli/cli/compose/types"
@@ -80,7 +81,7 @@ func Losses(in Input, p Plan, inspect func(volume string) Content) (losses []str
 		has := in.Swarm.contentAt(l.Before, inspect)
 		losesSentFiles := has == HasSentFiles && emptied
 		if has == HasData || losesSentFiles {
-			losses = append(losses, plain(l.String())+remark(l, in.Swarm.Volumes[l.Before.Volume]))
+			losses = append(losses, plain(l.String())+remark(l, in.Swarm.Volumes[l.Before.Volume])+upgradeHint(in, l))
 		}
 	}
 	for _, m := range p.Paths {
@@ -146,4 +147,13 @@ func remark(l release.Loss, before Record) string {
 		return ", which does not inherit the option copies"
 	}
 	return ""
+}
+
+// upgradeHint is for a user who changes PostgreSQL's mount, as a new major version requires. The refusal's own remedy,
+// --allow-empty, would start an empty database.
+func upgradeHint(in Input, l release.Loss) string {
+	if in.AllowEmpty || !strings.HasPrefix(l.Target, "/var/lib/postgresql") {
+		return ""
+	}
+	return " (to upgrade PostgreSQL, follow docs/postgres-recipes.md)"
 }

@@ -48,7 +48,7 @@ func applications() map[string][]string {
 			"skep stack run shop db pg_dump -h db -U shop > shop.sql",
 		},
 		"service rebalance": {"skep service rebalance", "skep service rebalance shop_web"},
-		"secret update":     {"skep secret update db-password password.txt"},
+		"secret update":     {"skep secret update mail-token token.txt"},
 		"config update":     {"skep config update nginx-conf nginx.conf"},
 		"stats":             {"skep stats --services --no-stream", "skep stats --containers"},
 	}

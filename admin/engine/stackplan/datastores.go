@@ -120,6 +120,7 @@ func (p *planner) newerImage(ctx context.Context, old *object.Service, kept *swa
 		return nil
 	}
 	return warning.List{warning.New(warning.DataStoreKept, spec.Name,
-		"%s has data, and keeps its image although the tag %s has moved from %.12s to %.12s. To upgrade it, name another tag or set pull_policy: always",
+		"%s has data, and keeps its image although the tag %s has moved from %.12s to %.12s. "+
+			"To upgrade it, name another tag or set pull_policy: always. A new major version may need its data copied, as in docs/postgres-recipes.md",
 		spec.Name, is.Tag, was.Digest.Encoded(), is.Digest.Encoded())}
 }

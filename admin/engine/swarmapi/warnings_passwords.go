@@ -29,7 +29,7 @@ func passwordWarnings(old *object.Service, spec swarm.ServiceSpec) (warnings war
 		if changesValue(was, now, name) || changesSecret(was, now, name+"_FILE") {
 			warnings = append(warnings, warning.New(warning.PasswordIgnored, spec.Name+" "+name,
 				"service %s gets a new %s, but an existing database keeps its current password: "+
-					"if the two differ, change it in the database too", spec.Name, name))
+					"if the two differ, change it in the database too, as in docs/postgres-recipes.md", spec.Name, name))
 		}
 	}
 	return warnings
