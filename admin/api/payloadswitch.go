@@ -5,7 +5,7 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
-	"skep/store/labelspec"
+	"skep/store/cron"
 )
 
 // PayloadSwitch moves services from the former versions of a secret or a config to the one that has the name.
@@ -37,7 +37,7 @@ func (p PayloadSwitch) Apply(spec *swarm.ServiceSpec) (changed bool) {
 
 // WhySkipped returns a sentence if a service is to keep its former version, or else "".
 func (PayloadSwitch) WhySkipped(s *swarm.Service) string {
-	if _, isScheduled := s.Spec.Labels[labelspec.Cron]; s.JobStatus == nil || isScheduled {
+	if s.JobStatus == nil || cron.Scheduled(&s.Spec) {
 		return ""
 	}
 	return fmt.Sprintf("Job %s keeps the old data, because an update would run it again.", s.Spec.Name)
