@@ -2,7 +2,6 @@ package compose
 
 import (
 	"cmp"
-	"os"
 	"slices"
 
 	"github.com/docker/cli/cli/compose/types"
@@ -12,6 +11,21 @@ import (
 // Executable is the mode of a config or secret whose file is a program.
 const Executable = 0o555
 
+// Executables returns the file names of a container's configs and secrets that have the mode [Executable].
+func Executables(c *swarm.ContainerSpec) (names []string) {
+	for _, ref := range c.Configs {
+		if ref.File != nil && ref.File.Mode == Executable {
+			names = append(names, ref.File.Name)
+		}
+	}
+	for _, ref := range c.Secrets {
+		if ref.File != nil && ref.File.Mode == Executable {
+			names = append(names, ref.File.Name)
+		}
+	}
+	return names
+}
+
 // keepModes leaves a config or secret executable if it is now, and the Compose file gives it no mode. The command line
 // has taken that from the file on its disk, while a request has only the file's data.
 func (p *Project) keepModes(running map[string]swarm.ServiceSpec) {
@@ -20,22 +34,7 @@ func (p *Project) keepModes(running map[string]swarm.ServiceSpec) {
 		if c == nil {
 			continue
 		}
-		var scripts []string
-		note := func(target string, mode os.FileMode) {
-			if mode == Executable {
-				scripts = append(scripts, target)
-			}
-		}
-		for _, ref := range c.Configs {
-			if ref.File != nil {
-				note(ref.File.Name, ref.File.Mode)
-			}
-		}
-		for _, ref := range c.Secrets {
-			if ref.File != nil {
-				note(ref.File.Name, ref.File.Mode)
-			}
-		}
+		scripts := Executables(c)
 		for i := range s.Configs {
 			keepMode((*types.FileReferenceConfig)(&s.Configs[i]), scripts)
 		}

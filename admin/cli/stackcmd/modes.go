@@ -2,7 +2,6 @@ package stackcmd
 
 import (
 	"os"
-	"slices"
 
 	"github.com/docker/cli/cli/compose/types"
 	"github.com/moby/moby/api/types/swarm"
@@ -17,7 +16,7 @@ import (
 func keepExecutable(p *compose.Project, running map[string]swarm.ServiceSpec) {
 	for _, s := range p.Config.Services {
 		deployed, exists := running[p.Name+"_"+s.Name]
-		if c := deployed.TaskTemplate.ContainerSpec; exists && (c == nil || !hasExecutable(c)) {
+		if c := deployed.TaskTemplate.ContainerSpec; exists && (c == nil || len(compose.Executables(c)) == 0) {
 			continue
 		}
 		for i, ref := range s.Configs {
@@ -27,11 +26,6 @@ func keepExecutable(p *compose.Project, running map[string]swarm.ServiceSpec) {
 			setMode((*types.FileReferenceConfig)(&s.Secrets[i]), p.Config.Secrets[ref.Source].File)
 		}
 	}
-}
-
-func hasExecutable(c *swarm.ContainerSpec) bool {
-	return slices.ContainsFunc(c.Configs, func(r *swarm.ConfigReference) bool { return r.File != nil && r.File.Mode == compose.Executable }) ||
-		slices.ContainsFunc(c.Secrets, func(r *swarm.SecretReference) bool { return r.File != nil && r.File.Mode == compose.Executable })
 }
 
 // setMode makes a config or secret executable if its file is, unless the Compose file gives it a mode.
