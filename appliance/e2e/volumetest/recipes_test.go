@@ -138,6 +138,13 @@ func TestRecipes_UpgradePostgres(t *testing.T) {
 	r.Save("upgrade.sh", strings.ReplaceAll(r.File("upgrade.sh"), "start postgres:", "start localhost:1/postgres:"))
 	old := r.hasData("shop")
 	r.db.writeRecords("INSERT INTO ledger VALUES (%d) RETURNING n;\n")
+
+	// The new image alone does not start on the old files.
+	r.Save("compose.yaml", strings.Replace(r.compose, "postgres:17", "postgres:18", 1))
+	r.fails("skep stack deploy shop", "run 'skep stack rollback shop 1'")
+	r.succeeds("skep stack rollback shop 1")
+	r.works(old, loss{})
+
 	r.Save("compose.yaml", strings.NewReplacer(
 		"postgres:17", "postgres:18", "pg:/var/lib/postgresql/data", "pg18:/var/lib/postgresql", "  pg: {}", "  pg18: {}",
 	).Replace(r.compose))
