@@ -30,12 +30,13 @@ type recipes struct {
 	compose string
 }
 
-// newRecipes deploys the shop, with a port for the test's own clients, and without a certificate.
+// newRecipes deploys the shop, with a variable and a port for the test's own clients, and without a certificate.
 func newRecipes(t *testing.T) *recipes {
 	r := &recipes{page: openPage(newRig(t))}
 	r.compose = strings.NewReplacer(
 		"  db:\n", "  db:\n    ports: [\"5432:5432\"]\n",
 		"skep.http.port:", `skep.http.tls: "off", skep.http.port:`,
+		"DB_HOST:", `MAIL: "${MAIL:-mail.shop}", DB_HOST:`,
 		"registry.example.com/", "localhost:1/",
 		"postgres:17", "localhost:1/postgres:17",
 	).Replace(r.File("compose.yaml"))
@@ -53,6 +54,7 @@ func newRecipes(t *testing.T) *recipes {
 	r.db = newDatabase(r.rig, r.manager)
 	r.db.query("SELECT 1")
 	r.skep().Pipe(strings.NewReader(shopData), "exec", "-i", "shop_db", "psql", "-U", "postgres", "-v", "ON_ERROR_STOP=1")
+	r.db.query("CHECKPOINT") // or the recovery of a copy would advance the sequence
 	r.visit()
 	return r
 }
@@ -138,46 +140,75 @@ func TestRecipes_UpgradePostgres(t *testing.T) {
 	r.Save("upgrade.sh", strings.ReplaceAll(r.File("upgrade.sh"), "start postgres:", "start localhost:1/postgres:"))
 	old := r.hasData("shop")
 	r.db.writeRecords("INSERT INTO ledger VALUES (%d) RETURNING n;\n")
+	r.rehearse(old)
 
-	// The new image alone does not start on the old files.
-	r.Save("compose.yaml", strings.Replace(r.compose, "postgres:17", "postgres:18", 1))
-	r.fails("skep stack deploy shop", "run 'skep stack rollback shop 1'")
+	// A user who has not read the recipe is told of it, or of the way back.
+	r.fails("skep stack deploy shop", "follow docs/postgres-recipes.md")
+	r.Save("image.yaml", strings.Replace(r.compose, "postgres:17", "postgres:18", 1))
+	r.fails("skep stack deploy -c image.yaml shop", "run 'skep stack rollback shop 1'")
 	r.succeeds("skep stack rollback shop 1")
 	r.works(old, loss{})
 
-	r.Save("compose.yaml", strings.NewReplacer(
-		"postgres:17", "postgres:18", "pg:/var/lib/postgresql/data", "pg18:/var/lib/postgresql", "  pg: {}", "  pg18: {}",
-	).Replace(r.compose))
-
-	r.fails("skep stack deploy shop", "follow docs/postgres-recipes.md")
 	upgrade := r.Take("upgrade.sh shop")
 	began := time.Now()
 	r.succeeds(upgrade)
 	r.works("18", loss{})
-	r.Find(r.succeeds("skep volume ls -q -f label=com.docker.stack.namespace=shop"), "(shop_pg18)")
+	// The writes before the upgrade must all be in the old volume, so a rollback may lose only those after its pause.
+	upgraded := afterLongestGap(r.db.times(began))
 	r.next("volume backup")
-	r.Find(r.succeeds("skep volume verify shop_pg18"), "(is verified)")
-	r.manager.AwaitWell(t)
+	r.next("stack rm")
+	r.next("volume rm staging")
+	r.restoreBackup()
 
 	// A second run must not replace the new data with the old.
 	r.fails(upgrade, "would both write to volume shop_pg18")
 	r.works("18", loss{})
 
 	r.fails("skep stack rollback shop", "--switch-volumes")
-	// The writes before the upgrade must all be in the old volume, so only those after its longest pause may be lost.
-	upgraded := afterLongestGap(r.db.times(began))
 	r.next("stack rollback")
 	r.works(old, loss{from: upgraded, to: time.Now()})
 
 	// The new volume is outdated now. The copy into it fails, and the old version starts again.
 	r.fails(upgrade, `ERROR: +role "clerk" already exists`)
 	r.works(old, loss{})
-	r.next("volume rm")
+	r.next("volume rm shop")
 	r.succeeds(upgrade)
 	r.works("18", loss{})
 	if len(r.Left()) > 0 {
 		t.Errorf("these commands of the page were not typed: %q", r.Left())
 	}
+}
+
+// rehearse edits the Compose file, and upgrades a copy. Production must not notice.
+func (r *recipes) rehearse(old string) {
+	const production = `skep service ps -q shop_db shop_web | sort
+skep exec shop_db psql -At -U postgres -c 'SELECT pg_postmaster_start_time()' -c '\dt'`
+	before := r.succeeds(production)
+	r.Save("staging.env", "MAIL=mail.test\n")
+	r.next("--from shop")
+	r.Save("compose.yaml", strings.NewReplacer(
+		"postgres:17", "postgres:18", "pg:/var/lib/postgresql/data", "pg18:/var/lib/postgresql", "  pg: {}", "  pg18: {}",
+	).Replace(r.compose))
+	r.succeeds(r.Take("upgrade.sh staging"))
+	if got := r.hasData("staging"); got != "18" {
+		r.tb.Fatalf("the copy has PostgreSQL %s", got)
+	}
+	r.Find(r.succeeds("skep exec staging_web.1 sh -c 'echo $MAIL; wget -qO- 127.0.0.1:8080'"), `(mail.test\s+visit \d+)`)
+	r.succeeds("skep exec staging_db psql -U postgres -c 'DROP TABLE ledger'")
+	if after := r.succeeds(production); after != before {
+		r.tb.Errorf("the rehearsal has changed production from\n%s\nto\n%s", before, after)
+	}
+	r.works(old, loss{})
+}
+
+// restoreBackup starts another stack from the backup of the upgraded database.
+func (r *recipes) restoreBackup() {
+	r.succeeds("skep stack deploy --from shop@latest --allow-same-variables restored")
+	if got := r.hasData("restored"); got != "18" {
+		r.tb.Fatalf("the restored backup has PostgreSQL %s", got)
+	}
+	r.succeeds("skep stack rm restored")
+	r.manager.AwaitWell(r.tb)
 }
 
 // afterLongestGap returns the time that ends the longest gap between ordered times.
