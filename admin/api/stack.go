@@ -105,6 +105,8 @@ type StackObjects struct {
 	PullImages []string `json:"-"`
 	// Inactive has the full names of the services whose profiles are not active. Prune leaves them.
 	Inactive []string `json:"-"`
+	// EnvFiles is that of [CopyOptions], for the files that the server has read.
+	EnvFiles map[string]map[string]string `json:"-"`
 	// Volumes are to be created before the services. Mounts has a line for each mount, and NewMounts those that are new.
 	Volumes           []volume.CreateRequest `json:"-"`
 	Mounts, NewMounts []string               `json:"-"`

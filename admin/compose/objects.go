@@ -102,6 +102,7 @@ func (r *objectsReader) load(adapt func(*Project) error) (*types.Config, error) 
 	r.out.Unset, r.out.Emptied = p.Unset, p.Emptied
 	r.out.KeepImages = slices.Concat(r.req.KeepImages, p.KeepImages)
 	r.out.PullImages = slices.Concat(r.req.PullImages, p.PullImages)
+	r.out.EnvFiles = p.EnvFiles
 	r.out.Inactive = slices.Concat(r.req.Inactive, p.Inactive)
 	if r.req.Swarm != nil { // a translated file always looks like a stack file
 		r.out.Decided, r.out.KindNote = p.Decided(), p.KindNote

@@ -23,7 +23,7 @@ services:
     environment: {MAIL: "${MAIL}"}
     volumes: ["pg:/pg", "wal:/wal"]
     ports: ["${PORT:-8080}:80", "127.0.0.1:5432:5432"]
-    deploy: {labels: {skep.http.host: "shop.test,${HOST:-www.shop.test}", skep.http.port: "80", skep.http.tls: "off", skep.public-ports: "80"}}
+    deploy: {labels: {skep.http.host: "shop.test,${HOST:-www.shop.test}", skep.http.port: "80", skep.http.tls: "off", traefik.http.routers.db.rule: "Host(x)"}}
   replica: {image: db, volumes: ["slot:/data"], deploy: {replicas: 2}}
   cache: {image: db, volumes: ["cache:/data"], depends_on: [mail]}
   mail: {image: db, deploy: {mode: replicated-job, labels: {skep.cron: "@daily"}}}
@@ -192,7 +192,7 @@ func TestStackCopy_NeverGetsTheSourcesHostsOrPorts(t *testing.T) {
 	w := newCopySwarm(t, shopFile)
 	w.copy(api.CopyOptions{}, "")
 	w.deploy("test", w.request(api.CopyOptions{}), "")
-	if db := w.planned("db"); len(db.EndpointSpec.Ports) > 0 || db.Labels["skep.http.host"]+db.Labels["skep.http.port"] != "" || w.planned("mail") != nil {
+	if db := w.planned("db"); len(db.EndpointSpec.Ports) > 0 || db.Labels["skep.http.port"]+db.Labels["traefik.http.routers.db.rule"] != "" || w.planned("mail") != nil {
 		t.Errorf("the first release has the job, or %+v", db)
 	}
 	w.succeed("test")
@@ -247,17 +247,23 @@ func TestStackCopy_RefusesTheSourcesVariables(t *testing.T) {
 	const file = `{services: {db: {image: db, environment: {MAIL: "${MAIL}", PASSWORD: hunter2}, volumes: ["pg:/pg"], secrets: [key]}},
 		volumes: {pg: {driver: skep}}, secrets: {key: {environment: MAIL}}}`
 	w := newCopySwarm(t, file)
-	files := func(values ...string) map[string]map[string]string {
-		return map[string]map[string]string{"a.env": pairsOf(values)}
+	withFile := func(text string) api.StackRequest {
+		req := w.request(api.CopyOptions{From: "shop"})
+		req.Compose = strings.Replace(file, "image: db,", "image: db, env_file: a.env,", 1)
+		req.Files = map[string][]byte{"a.env": []byte(text)}
+		return req
 	}
-	w.copy(api.CopyOptions{EnvFiles: files("PASSWORD=hunter2", "NEW=1")}, "a.env gives it the same PASSWORD.")
+	w.do("POST /skep/stacks/test/copy", withFile("PASSWORD=hunter2\nNEW=1"), "a.env gives it the same PASSWORD.")
 	w.do("POST /skep/stacks/test/copy", w.request(api.CopyOptions{From: "shop"}, "MAIL=real"), "secret test_key has the same data")
-	w.copy(api.CopyOptions{EnvFiles: files("PASSWORD=hunter2", "MAIL=test")}, "")
+	w.do("POST /skep/stacks/test/copy", withFile("PASSWORD=hunter2\nMAIL=test"), "")
 
 	// What was confirmed stays so, and a later deploy is refused for more.
-	w.deploy("test", w.request(api.CopyOptions{EnvFiles: files("PASSWORD=hunter2"), SameVariables: true}), "")
+	req := withFile("PASSWORD=hunter2")
+	req.Copy = api.CopyOptions{SameVariables: true}
+	w.deploy("test", req, "")
 	w.succeed("test")
-	w.deploy("test", w.request(api.CopyOptions{EnvFiles: files("PASSWORD=hunter2")}), "")
+	req.Copy.SameVariables = false
+	w.deploy("test", req, "")
 	w.deploy("test", w.request(api.CopyOptions{}, "MAIL=real"), "--allow-same-variables")
 
 	w = newCopySwarm(t, `{services: {db: {image: db, volumes: ["pg:/pg"]}}, volumes: {pg: {driver: skep}}}`)

@@ -94,6 +94,9 @@ func (a *API) PlanFile(ctx context.Context, name string, req api.StackRequest) (
 			return wanted, api.StackPlan{}, err
 		}
 	}
+	if !req.Translated {
+		req.Copy.EnvFiles = wanted.EnvFiles
+	}
 	isolated, copyNotes, err := a.planCopy(ctx, before, name, wanted, req.Copy)
 	if err != nil {
 		return wanted, api.StackPlan{}, err
