@@ -5,11 +5,14 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"golang.org/x/sys/unix"
 
 	"skep/appliance/wire/volumerpc"
+	"skep/exec/treesync"
 	"skep/store/object"
 	rules "skep/store/volumes"
 )
@@ -146,5 +149,31 @@ func TestGroup_LeavesCopiesOfOneInstantWhenItMoves(t *testing.T) {
 	}
 	if data, log, later := finish(at(1), "m1"), finish(wal, "m1"), finish(wal, "m2"); data != log || later <= log {
 		t.Errorf("one move has the instants %d and %d, and the next %d", data, log, later)
+	}
+}
+
+func TestAwaitChange_ReturnsForAWriteToAnyVolumeOfAGroup(t *testing.T) {
+	c, a, _ := pair(t)
+	wal := volumerpc.Ref{ID: "id0", Name: "wal", Epoch: 1}
+	must(t, c.Activate(t.Context(), "a", wal, volumerpc.Source{Origin: object.OriginNew}))
+	since := time.Now()
+	for changed := true; changed; { // until the clock of the file system has moved on
+		var err error
+		since = time.Now()
+		changed, err = treesync.ChangedSince(t.Context(), a.Path("wal"), since)
+		must(t, err)
+	}
+	var written atomic.Bool
+	write := time.AfterFunc(100*time.Millisecond, func() {
+		written.Store(true)
+		_ = os.WriteFile(filepath.Join(a.Path("wal"), "f"), nil, 0o600) // or the call never returns
+	})
+	defer write.Stop()
+	must(t, c.AwaitChange(t.Context(), "a", []volumerpc.Ref{at(1), wal}, since.UnixNano()))
+	if !written.Load() {
+		t.Error("it has returned for idle volumes")
+	}
+	if err := c.AwaitChange(t.Context(), "a", []volumerpc.Ref{at(2)}, since.UnixNano()); err == nil {
+		t.Error("it has watched a home of another epoch")
 	}
 }

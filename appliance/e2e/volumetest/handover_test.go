@@ -374,7 +374,7 @@ func TestHandOver_AFailedDiskFailsOverWithinAMinute(t *testing.T) {
 	} {
 		for _, home := range []string{"mgr1", "wrk1"} {
 			t.Run(name+"-"+home, func(t *testing.T) {
-				b := newNotebook(t, home, "-o", "failover=auto", "-o", "every=10s")
+				b := newNotebook(t, home, "-o", "failover=auto")
 				ran := b.runsOnFirst()
 				fail(b)
 				failed := time.Now()
