@@ -55,7 +55,10 @@ func ofDatabase() []metric {
 			name: "writes lost with `failover: auto`", method: "that database without `every`; the most in three power cuts that drop unsynced writes, by a client that records its commits",
 			value: quick + "lost-s", unit: "s", figure: atMost(2),
 		},
-		{name: "oldest copy with `failover: auto`", method: "what a power cut at the worst moment of a minute would have lost", value: quick + "oldest-s", unit: "s"},
+		{
+			name: "oldest copy with `failover: auto`", method: "what a power cut at the worst moment of a minute would have lost",
+			value: quick + "oldest-s", unit: "s", figure: atMost(2),
+		},
 		{
 			name: "commits with `failover: auto`", method: "in that minute; the client does not make up for the updates that it misses",
 			value: quick + "quick-tps", unit: "/s", peer: alone, peerValue: quick + "alone-tps", ratio: atLeast(0.95),

@@ -51,13 +51,22 @@ func (d largeDatabase) recordUpdates() (stop func()) {
 	return stop
 }
 
-// caughtUp waits until the syncs have sent what was written during the first copy.
+// caughtUp waits until the syncs have sent what was written during the first copy, and the standby has made its
+// second copy of the files that change.
 func (d largeDatabase) caughtUp() (home, standby *nodetest.Node) {
 	for range 3 {
 		d.awaitCopy(pg, time.Now())
 	}
 	v := d.ready()
-	return d.node(v.Home), d.node(v.Failover.To)
+	standby = d.node(v.Failover.To)
+	for range 60 {
+		_, before := standby.DiskTraffic(d.b)
+		time.Sleep(5 * time.Second)
+		if _, after := standby.DiskTraffic(d.b); after-before < 50<<20 {
+			break
+		}
+	}
+	return d.node(v.Home), standby
 }
 
 // measureCosts reports the commits while watch runs, and what the machines have used for each.
