@@ -76,9 +76,13 @@ func (x *Executor) CreateRestoreTest(ctx context.Context, a *object.Assignment, 
 	return t, nil
 }
 
+// restoreVariable tells the program that it runs alone, so that the member of a cluster does not wait for the others.
+const restoreVariable = "SKEP_RESTORE=1"
+
 // isolate changes the request of a task into that of a restore test.
 func isolate(req container.CreateRequest, scratch Scratch) {
 	req.Labels = scratch.Labels // without those of a task, so that nothing takes it for one
+	req.Env = append(req.Env, restoreVariable)
 	var health container.HealthConfig
 	if req.Healthcheck != nil {
 		health = *req.Healthcheck

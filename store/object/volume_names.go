@@ -8,10 +8,12 @@ import (
 	"fmt"
 	"path"
 	"regexp"
+	"slices"
 	"strings"
 	"sync"
 
 	"github.com/moby/moby/api/types/mount"
+	"github.com/moby/moby/api/types/swarm"
 )
 
 // AnonymousPrefix returns the name of the volumes that keep the anonymous volume of a service at a path, without the slot.
@@ -25,6 +27,22 @@ func AnonymousName(service, target string) string { return AnonymousPrefix(servi
 // IsAnonymousName reports whether a volume's name starts with an [AnonymousPrefix].
 func IsAnonymousName(name string) bool {
 	return strings.Contains(name, "_anon.") || strings.Contains(name, "_anon-")
+}
+
+// VariesBySlot reports whether a name is a template that gives each slot another one.
+func VariesBySlot(name string) bool {
+	return strings.Contains(name, "{{") && strings.Contains(name, ".Task.Slot")
+}
+
+// HasReplicaVolumes reports whether a service has several replicas, each with a named volume of its own.
+func HasReplicaVolumes(spec *swarm.ServiceSpec) bool {
+	mode, c := spec.Mode.Replicated, spec.TaskTemplate.ContainerSpec
+	if c == nil || mode == nil || mode.Replicas == nil || *mode.Replicas < 2 {
+		return false
+	}
+	return slices.ContainsFunc(c.Mounts, func(m mount.Mount) bool {
+		return m.Type == mount.TypeVolume && VariesBySlot(m.Source) && !IsAnonymousName(m.Source)
+	})
 }
 
 // IsAnonymous reports whether a mount asks for a writable volume without a name. With options of a driver, it may be a

@@ -46,7 +46,7 @@ func ClaimsOf(s *store.Snapshot, services []*object.Service) Claims {
 func claimsIn(svc *object.Service, slots []int) (out []Claim) {
 	mounts := mountsOf(svc)
 	for _, slot := range slots {
-		scope := scopeOf(svc, slot, "")
+		scope := ScopeOf(svc, slot, "")
 		for i := range mounts {
 			if m := &mounts[i]; m.Type == mount.TypeVolume && m.Source != "" {
 				if name, err := scope.ExpandFields(m.Source); err == nil {
@@ -65,9 +65,9 @@ func mountsOf(svc *object.Service) []mount.Mount {
 	return svc.Spec.TaskTemplate.ContainerSpec.Mounts
 }
 
-// scopeOf returns the scope in which the templates of a slot are expanded. The fields that vary between
+// ScopeOf returns the scope in which the templates of a slot are expanded. The fields that vary between
 // the slot's tasks, such as the node, get the value filler.
-func scopeOf(svc *object.Service, slot int, filler string) object.Scope {
+func ScopeOf(svc *object.Service, slot int, filler string) object.Scope {
 	t := &object.Task{ID: filler, ServiceID: svc.ID, Slot: slot}
 	node := object.NodeInfo{ID: filler, Hostname: filler, Platform: swarm.Platform{Architecture: filler, OS: filler}}
 	return object.NewScope(t, &object.Revision{Service: svc.Spec.Annotations}, node)
@@ -90,12 +90,12 @@ func checkSource(svc *object.Service, m *mount.Mount) error {
 	if m.Source == "" {
 		return invalid("the volume at %s uses the driver %s, so it must have a name", m.Target, object.VolumeDriver)
 	}
-	one, err := scopeOf(svc, 1, "").ExpandFields(m.Source)
+	one, err := ScopeOf(svc, 1, "").ExpandFields(m.Source)
 	if err != nil {
 		return invalid("volume %s: %v", m.Source, err)
 	}
 	// If the name changes with the filler, it depends on the task or its node.
-	other, _ := scopeOf(svc, 1, "x").ExpandFields(m.Source)
+	other, _ := ScopeOf(svc, 1, "x").ExpandFields(m.Source)
 	mode := svc.Spec.Mode.Replicated
 	tooMany := mode != nil && mode.Replicas != nil && *mode.Replicas > MaxVolumes
 	switch {

@@ -119,13 +119,15 @@ func destination(s *store.Snapshot, v *object.Volume) string {
 	return ""
 }
 
-// emptiest returns the node with the fewest homes of those that can become the home of v.
+// emptiest returns, of the nodes that can become the home of v, one with the fewest other replicas, and then with the
+// fewest homes.
 func emptiest(s *store.Snapshot, usage *Usage, v *object.Volume) (best *object.Node, err error) {
 	count := map[string]int{}
 	for o := range s.Volumes.All() {
 		count[destination(s, o)]++
 	}
 	for n := range s.Nodes.All() {
+		count[n.ID] += MaxVolumes * usage.Crowding(v, n.ID) // one replica outweighs all other volumes
 		isEmptier := best == nil || count[n.ID] < count[best.ID]
 		hasFailed := n.ID == v.Home && homeHasFailed(s, v)
 		isBetter := isEmptier && !hasFailed

@@ -2,7 +2,6 @@ package volumes
 
 import (
 	"slices"
-	"strings"
 
 	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/swarm"
@@ -27,11 +26,16 @@ type Usage struct {
 	companions map[string][]string
 	// placements has those of the users, by a service's ID.
 	placements map[string]object.Placement
+	// bySlot has the volumes that a slot has to itself, by a service's ID and the slot.
+	bySlot map[string]map[int][]*object.Volume
 }
 
 // NewUsage reads the services of a snapshot.
 func NewUsage(s *store.Snapshot) *Usage {
-	u := &Usage{snap: s, users: map[string][]User{}, companions: map[string][]string{}, placements: map[string]object.Placement{}}
+	u := &Usage{
+		snap: s, users: map[string][]User{}, companions: map[string][]string{},
+		placements: map[string]object.Placement{}, bySlot: map[string]map[int][]*object.Volume{},
+	}
 	if s.Volumes.Len() == 0 {
 		return u
 	}
@@ -54,11 +58,13 @@ func (u *Usage) add(svc *object.Service, slot int) {
 		}
 		if _, ok := u.placements[svc.ID]; !ok {
 			u.placements[svc.ID] = placementIn(u.snap, svc)
+			u.bySlot[svc.ID] = map[int][]*object.Volume{}
 		}
 		id := use.Volume.ID
 		user := User{Service: svc, ReadOnly: use.Mount.ReadOnly}
 		if BySlot(use.Mount) {
 			user.Slot = slot
+			u.bySlot[svc.ID][slot] = append(u.bySlot[svc.ID][slot], use.Volume)
 		}
 		if !slices.Contains(u.users[id], user) {
 			u.users[id] = append(u.users[id], user)
@@ -85,7 +91,7 @@ func placementIn(s *store.Snapshot, svc *object.Service) object.Placement {
 
 // BySlot reports whether a mount names another volume in each slot.
 func BySlot(m *mount.Mount) bool {
-	return m.Type == mount.TypeVolume && strings.Contains(m.Source, "{{") && strings.Contains(m.Source, ".Task.Slot")
+	return m.Type == mount.TypeVolume && object.VariesBySlot(m.Source)
 }
 
 // Slots returns the slots of a service that can differ in their volumes: only the first, unless a
@@ -138,9 +144,9 @@ func (u *Usage) Anywhere(v *object.Volume) bool {
 	return slices.ContainsFunc(u.Users(v), lists) && !slices.ContainsFunc(u.Users(v), needsIt)
 }
 
-// Excludes reports whether the constraints of a service that mounts v rule out a node.
+// Excludes reports whether the constraints of a service that mounts v, or its limit of replicas, rule out a node.
 func (u *Usage) Excludes(v *object.Volume, n *object.Node) bool {
-	return slices.ContainsFunc(u.Users(v), func(user User) bool {
+	return u.crowdedOut(v, n.ID) || slices.ContainsFunc(u.Users(v), func(user User) bool {
 		return u.placements[user.Service.ID].Check(n) == object.UnmetConstraint
 	})
 }
@@ -160,5 +166,5 @@ func (u *Usage) Unfit(v *object.Volume, n *object.Node) string {
 		case object.NoMisfit:
 		}
 	}
-	return ""
+	return u.whyFull(v, n.ID)
 }

@@ -155,6 +155,8 @@ func (u *updating) run(cmd *cobra.Command) error {
 		}
 		if next.Action == RollingWait {
 			next = withLock(ctx, u.docker.Client(), next)
+		} else if next.Action == RollingUpdate && len(nodes) > 1 {
+			next = afterReplicas(ctx, u.docker.Client(), next)
 		}
 		switch next.Action {
 		case RollingDone:

@@ -120,7 +120,7 @@ func taskNames(snap *store.Snapshot, t *object.Task, rev *object.Revision) (name
 	}
 	scope := object.NewScope(t, rev, nodeInfo(snap, t.NodeID))
 	names = append([]string{scope.Task.Name}, containerID(t)...)
-	if c := rev.Spec.ContainerSpec; c != nil && c.Hostname != "" {
+	if c := rev.Spec.ContainerSpec; c != nil && c.Hostname != "" && holdsHostname(snap, t) {
 		// A template that managers do not expand, or a name that cannot be looked up,
 		// is known to the container alone.
 		if host, err := scope.ExpandFields(c.Hostname); err == nil && resolvable(host) {
@@ -128,6 +128,14 @@ func taskNames(snap *store.Snapshot, t *object.Task, rev *object.Revision) (name
 		}
 	}
 	return names
+}
+
+// holdsHostname reports whether a task's host name resolves to it. A name such as db-{{.Task.Slot}} passes from one task
+// of a slot to the next, and peers must reach the one that runs: not a successor that has to wait, and not a predecessor
+// on a lost node, which the swarm remembers for a day.
+func holdsHostname(snap *store.Snapshot, t *object.Task) bool {
+	isLost := stops(t) && down(snap, t.NodeID)
+	return t.DesiredState != swarm.TaskStateReady && !isLost
 }
 
 func containerID(t *object.Task) []string {

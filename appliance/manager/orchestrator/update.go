@@ -12,6 +12,7 @@ import (
 	"skep/store/object"
 	"skep/store/object/ready"
 	"skep/store/rollout"
+	"skep/store/volumes"
 )
 
 // update takes the next step of the service's rolling update. Package replace chooses the step,
@@ -61,6 +62,7 @@ func (r *round) rollBack(reason string) {
 // describe returns what the updater needs to know about a slot.
 func (r *round) describe(s *slot) replace.Slot {
 	u := replace.Slot{Dirty: true, Live: s.running(), HasReadyOld: r.hasReadyOld(s)}
+	u.Missed = replace.KeepsReplicasUp(r.svc) && !slices.ContainsFunc(s.attempts, func(a *attempt) bool { return volumes.Works(a.Task) })
 	for i, a := range s.attempts {
 		if a.wanted() && a.Reason == object.ReasonFailsRequests {
 			u.Failing = true

@@ -39,6 +39,8 @@ type Slot struct {
 	Failing bool
 	// Shaky: the task that runs is unhealthy, serves no port, or has only just been restarted.
 	Shaky bool
+	// Missed: the service's other replicas depend on this one, and it does not work. See [KeepsReplicasUp].
+	Missed bool
 	// HasReadyOld: a task of an earlier revision is ready, and is not being stopped.
 	HasReadyOld bool
 	// New are the slot's tasks of the new revision, ended ones included, the oldest first.
@@ -53,10 +55,12 @@ func (s Slot) Turn() int64 {
 		return 1
 	case !s.Live:
 		return 2
-	case s.Shaky:
+	case s.Missed:
 		return 3
-	default:
+	case s.Shaky:
 		return 4
+	default:
+		return 5
 	}
 }
 
@@ -103,6 +107,12 @@ func UpdateConfig(svc *object.Service) swarm.UpdateConfig {
 // StartsFirst reports whether a slot's new task starts while its old one still runs.
 func StartsFirst(s *store.Snapshot, svc *object.Service) bool {
 	return UpdateConfig(svc).Order == swarm.UpdateOrderStartFirst && homes.StopsFirst(s, svc) == ""
+}
+
+// KeepsReplicasUp reports whether an update replaces a working task only while all other replicas work. That is so
+// for a replicated store, unless its updates are to continue whatever fails.
+func KeepsReplicasUp(svc *object.Service) bool {
+	return object.HasReplicaVolumes(&svc.Spec) && UpdateConfig(svc).FailureAction != swarm.UpdateFailureActionContinue
 }
 
 func rollingBack(s *swarm.UpdateStatus) bool {
@@ -158,6 +168,9 @@ func PlanUpdate(svc *object.Service, slots []Slot, others Counts, now time.Time)
 	case p.dirty+p.busy > 0:
 		if p.unproven > 0 {
 			dirty = slices.DeleteFunc(dirty, func(i int) bool { return !slots[i].broken() })
+		}
+		if p.missed > 0 {
+			dirty = slices.DeleteFunc(dirty, func(i int) bool { return !slots[i].Missed })
 		}
 		d.Replace = dirty[:min(len(dirty), p.Room(svc))]
 	case p.monitored > 0:

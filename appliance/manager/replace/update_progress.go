@@ -29,6 +29,7 @@ type Counts struct {
 	monitored int // slots in the monitor period after their change
 	failures  int // slots whose change failed
 	broken    int // dirty slots without a working task
+	missed    int // slots with [Slot.Missed]
 	// These slots test the new revision with a task that this update has not created: see [retried] and [restarted].
 	unproven, failedAgain int
 }
@@ -41,6 +42,7 @@ func (c *Counts) Add(o Counts, n int) {
 	c.monitored += n * o.monitored
 	c.failures += n * o.failures
 	c.broken += n * o.broken
+	c.missed += n * o.missed
 	c.unproven += n * o.unproven
 	c.failedAgain += n * o.failedAgain
 }
@@ -70,6 +72,9 @@ func (c *Counts) addDirty(s Slot) {
 	}
 	if s.Dirty && s.broken() {
 		c.broken++
+	}
+	if s.Missed {
+		c.missed++
 	}
 }
 

@@ -21,15 +21,17 @@ type candidate struct {
 	// copies counts the volumes of the group of which it has a copy, and load the other volumes
 	// that it has or is getting.
 	copies, load int
+	// replicas counts the other replicas of the group's service that it has.
+	replicas int
 }
 
-// best returns the node that has the most copies already, and among those the fewest volumes, or "".
+// best returns the node that has the fewest other replicas, then the most copies, and then the fewest volumes, or "".
 func best(cs []candidate) string {
 	if len(cs) == 0 {
 		return ""
 	}
 	return slices.MinFunc(cs, func(a, b candidate) int {
-		return cmp.Or(cmp.Compare(b.copies, a.copies), cmp.Compare(a.load, b.load), cmp.Compare(a.node, b.node))
+		return cmp.Or(cmp.Compare(a.replicas, b.replicas), cmp.Compare(b.copies, a.copies), cmp.Compare(a.load, b.load), cmp.Compare(a.node, b.node))
 	}).node
 }
 
@@ -55,6 +57,7 @@ func (e *evidence) candidates(group []*object.Volume, refuse func(*object.Node) 
 		}
 		c := candidate{node: n.ID, load: load[n.ID]}
 		for _, v := range group {
+			c.replicas += e.usage.Crowding(v, n.ID)
 			if rules.CopyOn(v, n.ID) != nil {
 				c.copies++
 			}

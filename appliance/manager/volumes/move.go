@@ -1,6 +1,7 @@
 package volumes
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/moby/moby/api/types/swarm"
@@ -138,7 +139,15 @@ func (mv *mover) moveObstacle(v *object.Volume) (why string, silently bool) {
 	case m.Restore != nil:
 		return "", false
 	}
-	return mv.whyUnschedulable(v), m.Drain
+	return cmp.Or(mv.whyUnschedulable(v), mv.awaitsReplica(v)), m.Drain
+}
+
+// awaitsReplica returns why a drain must not stop the task of v yet, or "". A move that a user has asked for does not wait.
+func (mv *mover) awaitsReplica(v *object.Volume) string {
+	if !v.Move.Drain {
+		return ""
+	}
+	return mv.usage.AwaitsReplica(v, func(other *object.Volume) bool { return rules.Halted(mv.byID[other.ID]) })
 }
 
 // whyUnschedulable returns why the tasks of a move could not run on the target as they do now, or "".
