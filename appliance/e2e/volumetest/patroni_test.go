@@ -1,0 +1,205 @@
+package volumetest
+
+import (
+	"flag"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"skep/admin/api"
+	"skep/appliance/e2e/nodetest"
+)
+
+var patroniFaults = flag.Int("patroni-faults", 20, "how many power cuts, and how many partitions, BenchmarkPatroni injects")
+
+// TestPatroni_FollowsItsPage types docs/postgres-ha.md under load, and does what the page says in words.
+func TestPatroni_FollowsItsPage(t *testing.T) {
+	p := newPatroni(t)
+	p.awaitReplicas()
+	p.Find(p.next("patronictl list"), `(Sync Standby)`)
+	p.next("CREATE TABLE")
+	p.db.query("INSERT INTO orders VALUES (1), (2), (3)")
+	stopLoad := p.db.load()
+	p.changeSetting()
+	p.replaceMachine()
+	stopLoad()
+	p.db.connect(p.managers()...)
+	stopLoad = p.db.load()
+	p.drain()
+	p.backUp()
+	p.restoreOldReplica()
+	p.cutAllPower()
+	stopLoad()
+	p.stage()
+	p.changePassword()
+	if len(p.Left()) > 0 {
+		t.Errorf("these commands of the page were not typed: %q", p.Left())
+	}
+}
+
+func TestPatroni_LosesNoCommit(t *testing.T) {
+	p := newPatroni(t)
+	p.db.load()
+	for i := range *failovers {
+		p.cutPower(p.victim(i))
+		p.partition(p.victim(i))
+	}
+}
+
+// BenchmarkPatroni fails if an acknowledged commit is lost.
+func BenchmarkPatroni(b *testing.B) {
+	p := newPatroni(b)
+	p.db.load()
+	var cuts, partitions []time.Duration
+	for i := range max(*patroniFaults / *shrink, 1) {
+		cuts = append(cuts, p.cutPower(p.victim(i)))
+		partitions = append(partitions, p.partition(p.victim(i)))
+	}
+	b.Logf("%d commits were acknowledged; pauses after power cuts: %v; after partitions: %v", len(p.db.times(time.Time{})), cuts, partitions)
+	b.ReportMetric(slices.Max(cuts).Seconds(), "power-cut-s")
+	b.ReportMetric(slices.Max(partitions).Seconds(), "partition-s")
+}
+
+// onReplica runs a query on one replica.
+func (p *patroni) onReplica(slot int, sql string) string {
+	p.tb.Helper()
+	return strings.TrimSpace(p.skep().Run("exec", fmt.Sprint("store_postgres.", slot), "psql", "-XAtc", sql))
+}
+
+func (p *patroni) changeSetting() {
+	text, err := os.ReadFile(patroniExample + "/postgres/patroni.yml")
+	must(p.tb, err)
+	p.Save("postgres/patroni.yml", string(text)+"    work_mem: 5MB\n")
+	pause := p.outage(func() { p.Shell(p.manager, "skep stack deploy store; skep service update --force store_etcd") })
+	p.tb.Logf("rolling updates: no commit for %v", pause)
+	for slot := 1; slot <= 3; slot++ {
+		if got := p.onReplica(slot, "SHOW work_mem"); got != "5MB" {
+			p.tb.Errorf("replica %d has work_mem %s", slot, got)
+		}
+	}
+}
+
+// volumeOn returns the volume that a service has on a node.
+func (p *patroni) volumeOn(service, node string) string {
+	p.tb.Helper()
+	for name, v := range p.volumes() {
+		if strings.HasPrefix(name, service+"-") && v.Home == node {
+			return name
+		}
+	}
+	p.tb.Fatalf("%s has no volume on %s: %v", service, node, p.volumes())
+	return ""
+}
+
+// join adds a machine, which has none of the images.
+func (p *patroni) join(name, role string) {
+	n := p.Add(p.tb, name, "")
+	n.Start(p.tb)
+	p.Shell(n, p.Find(p.docker().Run("swarm", "join-token", role), `((?:docker|skep) swarm join .*)`))
+}
+
+func (p *patroni) replaceMachine() {
+	lost := p.nodeOf("Leader")
+	postgres, etcd := p.volumeOn("store_postgres", lost.Name), p.volumeOn("store_etcd", lost.Name)
+	p.outage(func() { lost.PowerOff(p.tb) })
+	p.manager.AwaitNamed(p.tb, "volume "+postgres+" ")
+	p.Shell(p.manager, "skep status || true; skep node demote "+lost.Name+"; skep node rm --force "+lost.Name)
+	p.join("mgr4", "manager")
+	p.Shell(p.manager, "skep status || true")
+	p.Shell(p.manager, strings.Replace(p.Take("promote --empty"), "store_postgres-2", postgres, 1))
+	p.Shell(p.manager, strings.Replace(p.Take("promote --empty"), "store_etcd-3", etcd, 1))
+	p.awaitWell()
+	p.db.verify(loss{})
+}
+
+// awaitWell waits until all replicas of PostgreSQL and etcd are healthy.
+func (p *patroni) awaitWell() {
+	p.tb.Helper()
+	p.awaitReplicas()
+	if problems, _ := p.manager.AwaitProblems(2*nodetest.Timeout, func(all []string) bool { return len(all) == 0 }); len(problems) > 0 {
+		p.tb.Fatalf("problems: %s\n%s", problems, p.logs("store"))
+	}
+}
+
+// drain drains the primary's node, at first without a node that could take its replicas.
+func (p *patroni) drain() {
+	n := p.nodeOf("Leader")
+	moving := []string{p.volumeOn("store_postgres", n.Name), p.volumeOn("store_etcd", n.Name)}
+	p.Shell(p.manager, "skep node update --availability drain "+n.Name)
+	p.tb.Log(p.manager.AwaitNamed(p.tb, "max_replicas_per_node"))
+	pause := p.outage(func() {
+		p.join("wrk5", "worker")
+		for _, name := range moving {
+			p.await(name, "is on the new node", func(v api.Volume) bool { return v.Home == "wrk5" })
+		}
+		p.awaitWell()
+	})
+	p.tb.Logf("drain: no commit for %v", pause)
+	p.Shell(p.manager, "skep node update --availability active "+n.Name)
+}
+
+func (p *patroni) backUp() {
+	p.next("volume backup")
+	p.Shell(p.manager, "skep volume backup store_postgres-2; skep volume backup store_postgres-3")
+	p.Find(p.next("volume verify"), `(is verified)`)
+	p.Find(p.Shell(p.manager, "skep volume verify store_postgres-"+p.awaitReplicas()["Replica"]), `(is verified)`)
+}
+
+// restoreOldReplica gives a standby data for which the primary no longer has the WAL.
+func (p *patroni) restoreOldReplica() {
+	oldest := "SELECT min(name) FROM pg_ls_waldir() WHERE name ~ '^[0-9A-F]{24}$'"
+	needed := p.db.query("SELECT pg_walfile_name(pg_current_wal_lsn())")
+	for round := 0; p.db.query(oldest) <= needed; round++ {
+		if round == 50 {
+			p.tb.Fatalf("the primary keeps %s", needed)
+		}
+		p.db.query("SELECT pg_switch_wal(); CHECKPOINT")
+		p.db.awaitMore(p.tb)
+	}
+	p.outage(func() {
+		p.Shell(p.manager, "skep volume restore store_postgres-"+p.awaitReplicas()["Replica"])
+		if !nodetest.Eventually(func() bool {
+			return strings.Contains(p.skep().Run("service", "logs", "store_postgres"), "copies its data again")
+		}) {
+			p.tb.Fatal(p.logs("store"))
+		}
+		p.awaitReplicas()
+	})
+}
+
+func (p *patroni) cutAllPower() {
+	all := p.managers()
+	p.outage(func() {
+		p.switchOff(all...)
+		for _, n := range all {
+			n.Launch(p.tb)
+		}
+		for _, n := range all {
+			n.AwaitReady(p.tb)
+		}
+		p.awaitReplicas()
+	})
+}
+
+// stage starts a copy with passwords of its own.
+func (p *patroni) stage() {
+	p.Shell(p.manager, "cp replication_password.txt production.txt; openssl rand -hex 16 | tee db_password.txt >replication_password.txt")
+	p.next("--from")
+	p.Find(p.next("count(*)"), `(?m)^ +(3)\s*$`)
+	p.Shell(p.manager, "skep stack run staging postgres sql -c 'DELETE FROM orders'; skep stack rm staging; mv production.txt replication_password.txt")
+	if got := p.db.query("SELECT count(*) FROM orders"); got != "3" {
+		p.tb.Errorf("the source has %s orders", got)
+	}
+}
+
+// changePassword deploys the password that stage has left.
+func (p *patroni) changePassword() {
+	p.Shell(p.manager, "skep stack deploy store; skep stack run store postgres sql -c 'INSERT INTO orders VALUES (4)'")
+	out, err := p.Try(p.tb.Context(), fmt.Sprintf("PGPASSWORD='%s' %spsql -c 'SELECT 1' '%s'", dbPassword, p.db.bin, p.db.address))
+	if err == nil || !strings.Contains(out, "password authentication failed") {
+		p.tb.Errorf("with the old password: %v: %s", err, out)
+	}
+}
