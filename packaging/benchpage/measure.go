@@ -78,6 +78,7 @@ func single() []benchmark {
 		{"appliance/e2e/volumetest", "^BenchmarkVolume(Failover|Commits|Space)$", "1x"},
 		{"appliance/e2e/volumetest", "^BenchmarkVolumeBackupSpace$", "1x"},
 		{"appliance/e2e/volumetest", "^BenchmarkVolumeReboot$", "1x"},
+		{"appliance/e2e/volumetest", "^BenchmarkPatroni$", "1x"},
 		{"appliance/e2e/volumetest", "^BenchmarkVolumeMemory$", "1x"},
 		{"appliance/e2e/volumetest", "^BenchmarkVolumeDatabase$", "1x"},
 		{"appliance/e2e/volumetest", "^BenchmarkVolumeLoss$", "1x"},

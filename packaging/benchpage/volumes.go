@@ -40,6 +40,14 @@ func ofVolumes() []metric {
 			value: "VolumeFailover leader-s", unit: "s", figure: atMost(60),
 		},
 		{
+			name: "failover with Patroni", method: "the longest time without a commit in 20 power cuts of the primary, the synchronous standby and the swarm's leader; a lost commit fails the run",
+			value: "Patroni power-cut-s", unit: "s", figure: atMost(30),
+		},
+		{
+			name: "the same in partitions", method: "20 of them, with a second client on the isolated side",
+			value: "Patroni partition-s", unit: "s", figure: atMost(30),
+		},
+		{
 			name: "pause of a reboot", method: "the longest time without a commit when that PostgreSQL's home reboots, with `failover: auto`",
 			value: "VolumeReboot follower-s", unit: "s", figure: atMost(5),
 		},

@@ -56,7 +56,8 @@ func healthWarnings(s *store.Snapshot, old *object.Service, spec swarm.ServiceSp
 	if !labelspec.ReportsHealth(spec.Labels) || object.ScaledToZero(&spec) {
 		return nil
 	}
-	if !endsTasks(s, old, spec) || !hasHealthCheck(spec, running) {
+	// An update of a replicated store waits for each replica to become healthy, in spite of the label.
+	if !endsTasks(s, old, spec) || !hasHealthCheck(spec, running) || object.HasReplicaVolumes(&spec) {
 		return nil
 	}
 	return warning.List{warning.New(warning.HealthNotEnforced, spec.Name,

@@ -48,8 +48,8 @@ func newPatroni(tb testing.TB) *patroni {
 	p.Turn("postgres-ha.md")
 	p.form("mgr1", "mgr2", "mgr3")
 	p.Save("base/Dockerfile", officialPostgres)
-	p.Shell(p.manager, "skep secret create offsite offsite.env; docker import -c 'ENV PATH=/usr/local/bin:/usr/sbin:/usr/bin' "+
-		debianWithPatroni(tb)+" debian:trixie-slim; skep build -q -t postgres:17-trixie base")
+	p.Shell(p.manager, "skep secret create offsite offsite.env")
+	p.loadBaseImages()
 	example := os.DirFS(patroniExample)
 	must(tb, fs.WalkDir(example, ".", func(path string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() {
@@ -68,6 +68,12 @@ func newPatroni(tb testing.TB) *patroni {
 	p.db.query("CREATE TABLE IF NOT EXISTS ledger (n int PRIMARY KEY)")
 	p.db.run("pgbench", "--initialize", "--quiet")
 	return p
+}
+
+// loadBaseImages lets the manager that gets the commands build the example.
+func (p *patroni) loadBaseImages() {
+	p.Shell(p.manager, "docker import -c 'ENV PATH=/usr/local/bin:/usr/sbin:/usr/bin' "+debianWithPatroni(p.tb)+
+		" debian:trixie-slim; skep build -q -t postgres:17-trixie base")
 }
 
 // debianWithPatroni returns the path of an archive that stands in for the official images. The nodes reach no mirror, so
@@ -106,7 +112,7 @@ func (p *patroni) awaitReplicas() (slots map[string]string) {
 	var out string
 	if !nodetest.Eventually(func() bool {
 		var members []struct{ Member, Role, State string }
-		out, _ = p.Try(p.tb.Context(), "skep exec store_postgres.1 patronictl list -f json </dev/null", "DOCKER_HOST="+p.manager.Host())
+		out, _ = p.Try(p.tb.Context(), "skep exec store_postgres patronictl list -f json </dev/null", "DOCKER_HOST="+p.manager.Host())
 		slots = map[string]string{}
 		if json.Unmarshal([]byte(out), &members) == nil {
 			for _, m := range members {

@@ -23,6 +23,7 @@ func TestPatroni_FollowsItsPage(t *testing.T) {
 	p.next("CREATE TABLE")
 	p.db.query("INSERT INTO orders VALUES (1), (2), (3)")
 	stopLoad := p.db.load()
+	p.fallBehind()
 	p.changeSetting()
 	p.replaceMachine()
 	stopLoad()
@@ -64,20 +65,31 @@ func BenchmarkPatroni(b *testing.B) {
 }
 
 // onReplica runs a query on one replica.
-func (p *patroni) onReplica(slot int, sql string) string {
+func (p *patroni) onReplica(slot, sql string) string {
 	p.tb.Helper()
-	return strings.TrimSpace(p.skep().Run("exec", fmt.Sprint("store_postgres.", slot), "psql", "-XAtc", sql))
+	return strings.TrimSpace(p.skep().Run("exec", "store_postgres."+slot, "psql", "-XAtc", sql))
+}
+
+// fallBehind shows that a standby which runs, but has not caught up, is unhealthy.
+func (p *patroni) fallBehind() {
+	slot := p.awaitReplicas()["Replica"]
+	p.onReplica(slot, "SELECT pg_wal_replay_pause()")
+	p.db.query("CREATE TABLE ballast AS SELECT generate_series(1, 1000000)")
+	p.manager.AwaitNamed(p.tb, "postgres-"+slot+" is neither the primary nor a standby that has caught up")
+	p.onReplica(slot, "SELECT pg_wal_replay_resume()")
+	p.db.query("DROP TABLE ballast")
+	p.awaitWell()
 }
 
 func (p *patroni) changeSetting() {
 	text, err := os.ReadFile(patroniExample + "/postgres/patroni.yml")
 	must(p.tb, err)
 	p.Save("postgres/patroni.yml", string(text)+"    work_mem: 5MB\n")
-	pause := p.outage(func() { p.Shell(p.manager, "skep stack deploy store; skep service update --force store_etcd") })
+	pause := p.outage(func() { p.Shell(p.manager, "skep stack deploy store; skep service update -q --force store_etcd") })
 	p.tb.Logf("rolling updates: no commit for %v", pause)
-	for slot := 1; slot <= 3; slot++ {
+	for _, slot := range p.awaitReplicas() {
 		if got := p.onReplica(slot, "SHOW work_mem"); got != "5MB" {
-			p.tb.Errorf("replica %d has work_mem %s", slot, got)
+			p.tb.Errorf("replica %s has work_mem %s", slot, got)
 		}
 	}
 }
@@ -106,9 +118,8 @@ func (p *patroni) replaceMachine() {
 	postgres, etcd := p.volumeOn("store_postgres", lost.Name), p.volumeOn("store_etcd", lost.Name)
 	p.outage(func() { lost.PowerOff(p.tb) })
 	p.manager.AwaitNamed(p.tb, "volume "+postgres+" ")
-	p.Shell(p.manager, "skep status || true; skep node demote "+lost.Name+"; skep node rm --force "+lost.Name)
+	p.Shell(p.manager, "skep node demote "+lost.Name+"; skep node rm --force "+lost.Name)
 	p.join("mgr4", "manager")
-	p.Shell(p.manager, "skep status || true")
 	p.Shell(p.manager, strings.Replace(p.Take("promote --empty"), "store_postgres-2", postgres, 1))
 	p.Shell(p.manager, strings.Replace(p.Take("promote --empty"), "store_etcd-3", etcd, 1))
 	p.awaitWell()
@@ -187,9 +198,10 @@ func (p *patroni) cutAllPower() {
 // stage starts a copy with passwords of its own.
 func (p *patroni) stage() {
 	p.Shell(p.manager, "cp replication_password.txt production.txt; openssl rand -hex 16 | tee db_password.txt >replication_password.txt")
+	p.loadBaseImages()
 	p.next("--from")
 	p.Find(p.next("count(*)"), `(?m)^ +(3)\s*$`)
-	p.Shell(p.manager, "skep stack run staging postgres sql -c 'DELETE FROM orders'; skep stack rm staging; mv production.txt replication_password.txt")
+	p.Shell(p.manager, "skep exec staging_postgres sql -c 'DELETE FROM orders'; skep stack rm staging; mv production.txt replication_password.txt")
 	if got := p.db.query("SELECT count(*) FROM orders"); got != "3" {
 		p.tb.Errorf("the source has %s orders", got)
 	}
@@ -197,7 +209,7 @@ func (p *patroni) stage() {
 
 // changePassword deploys the password that stage has left.
 func (p *patroni) changePassword() {
-	p.Shell(p.manager, "skep stack deploy store; skep stack run store postgres sql -c 'INSERT INTO orders VALUES (4)'")
+	p.Shell(p.manager, "skep stack deploy store; skep exec store_postgres sql -c 'INSERT INTO orders VALUES (4)'")
 	out, err := p.Try(p.tb.Context(), fmt.Sprintf("PGPASSWORD='%s' %spsql -c 'SELECT 1' '%s'", dbPassword, p.db.bin, p.db.address))
 	if err == nil || !strings.Contains(out, "password authentication failed") {
 		p.tb.Errorf("with the old password: %v: %s", err, out)

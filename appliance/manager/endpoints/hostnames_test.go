@@ -41,12 +41,12 @@ func TestState_TheHostNamesOfReplicasBelongToTheirStack(t *testing.T) {
 		svc.Spec.Labels = map[string]string{labelspec.Stack: "shop"}
 		svc.Spec.Mode.Replicated = &swarm.ReplicatedService{Replicas: new(uint64(2))}
 		svc.Spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{Hostname: hostname}
-		n := node("n1", "ready")
-		n.Description.Engine.Labels = object.WithFormat(nil)
-		w.put(n, network("a"), svc, revision("s"), task("t", "s", "n1", "running", "running", "a"))
+		w.put(node("n1", "ready"), network("a"), svc, revision("s"), task("t", "s", "n1", "running", "running", "a"))
 		w.follow()
+		f := newFollower("n1")
+		f.cursor.Format = object.CurrentFormat
 		var got []string
-		for _, fact := range newFollower("n1").hear(t, w.state).Edge {
+		for _, fact := range f.hear(t, w.state).Edge {
 			got = append(got, fact.Member.Names...)
 		}
 		if !slices.Equal(got, want) {
