@@ -73,10 +73,13 @@ func (p *patroni) onReplica(slot, sql string) string {
 // fallBehind shows that a standby which runs, but has not caught up, is unhealthy.
 func (p *patroni) fallBehind() {
 	slot := p.awaitReplicas()["Replica"]
-	p.onReplica(slot, "SELECT pg_wal_replay_pause()")
+	// Patroni would undo pg_wal_replay_pause().
+	replayer := p.onReplica(slot, "SELECT pid FROM pg_stat_activity WHERE backend_type = 'startup'")
+	signal := func(name string) { p.skep().Run("exec", "store_postgres."+slot, "sh", "-c", "kill -"+name+" "+replayer) }
+	signal("STOP")
 	p.db.query("CREATE TABLE ballast AS SELECT generate_series(1, 1000000)")
 	p.manager.AwaitNamed(p.tb, "postgres-"+slot+" is neither the primary nor a standby that has caught up")
-	p.onReplica(slot, "SELECT pg_wal_replay_resume()")
+	signal("CONT")
 	p.db.query("DROP TABLE ballast")
 	p.awaitWell()
 }
