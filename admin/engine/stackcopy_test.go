@@ -253,9 +253,10 @@ func TestStackCopy_RefusesTheSourcesVariables(t *testing.T) {
 		req.Files = map[string][]byte{"a.env": []byte(text)}
 		return req
 	}
-	w.do("POST /skep/stacks/test/copy", withFile("PASSWORD=hunter2\nNEW=1"), "a.env gives it the same PASSWORD.")
+	w.do("POST /skep/stacks/test/copy", withFile("PASSWORD=hunter2\nNEW=1"), "a.env gives it the same PASSWORD;")
 	w.do("POST /skep/stacks/test/copy", w.request(api.CopyOptions{From: "shop"}, "MAIL=real"), "secret test_key has the same data")
-	w.do("POST /skep/stacks/test/copy", withFile("PASSWORD=hunter2\nMAIL=test"), "")
+	w.do("POST /skep/stacks/test/copy", withFile("PASSWORD=hunter2\nMAIL=test"), "the same credentials in PASSWORD.")
+	w.copy(api.CopyOptions{SameVariables: true}, "")
 
 	// What was confirmed stays so, and a later deploy is refused for more.
 	req := withFile("PASSWORD=hunter2")
@@ -269,4 +270,23 @@ func TestStackCopy_RefusesTheSourcesVariables(t *testing.T) {
 	w = newCopySwarm(t, `{services: {db: {image: db, volumes: ["pg:/pg"]}}, volumes: {pg: {driver: skep}}}`)
 	w.copy(api.CopyOptions{}, "none of its variables has another value")
 	w.copy(api.CopyOptions{SameVariables: true}, "")
+}
+
+// Users copy .env, change the host name, and forget the rest.
+func TestStackCopy_RefusesCredentialsButNotTheDatabasesPassword(t *testing.T) {
+	const file = `{services: {
+		db: {image: db, environment: {DATABASE}, volumes: ["pg:/pg"], secrets: [db]},
+		web: {image: db, environment: {MAIL: "${MAIL}", WEB}, secrets: [db]}},
+		volumes: {pg: {driver: skep}}, secrets: {db: {content: "hunter2\n"}}}`
+	for _, database := range []string{"POSTGRES_PASSWORD: hunter2", "MYSQL_ROOT_PASSWORD_FILE: /run/secrets/db"} {
+		for variable, refusal := range map[string]string{
+			"STRIPE_API_KEY: sk_live":                  "the same credentials in STRIPE_API_KEY.",
+			"RELAY: 'smtp://shop:letmein@mail.test'":   "the same credentials in RELAY.",
+			"DB_PASSWORD: hunter2":                     "",
+			"DATABASE_URL: 'postgres://a:hunter2@db/'": "",
+			"KEYBOARD: us, TOKEN: '', TZ: UTC":         "",
+		} {
+			newCopySwarm(t, strings.NewReplacer("DATABASE}", database+"}", "WEB}", variable+"}").Replace(file)).copy(api.CopyOptions{}, refusal)
+		}
+	}
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -18,9 +19,23 @@ import (
 	"skep/store/object"
 )
 
-// With the source's variables, a copy would send its mail and charge its customers. Single values prove nothing: the
-// time zone is the same in both, and so is the password in the copied database. We therefore ask where the values come
-// from, and refuse an env file or a secret that is the source's as a whole.
+// With the source's variables, a copy would send its mail and charge its customers. Most single values prove nothing:
+// the time zone is the same in both. We therefore refuse a secret or an env file that is the source's as a whole, and a
+// single variable only if it looks like a credential.
+//
+// The password of a copied database has to be the same, and is not counted. Otherwise every copy would need the
+// confirmation, which would then cover the real mistakes too.
+
+// credentialName matches the names of variables that usually hold credentials, and credentialValue a URL with a password.
+var (
+	credentialName  = regexp.MustCompile(`(?i)(^|_)(key|apikey|token|secret|pass|passwd|password|credentials|dsn|webhook)s?(_|$)`)
+	credentialValue = regexp.MustCompile(`://[^/@]*:[^/@]+@`)
+)
+
+func isCredential(name, value string) bool {
+	namesFile := strings.HasPrefix(value, "/run/secrets/") // the secret's data is compared instead
+	return value != "" && !namesFile && (credentialName.MatchString(name) || credentialValue.MatchString(value))
+}
 
 // settings are the values that stacks give to variables, and the data of the secrets that their services mount.
 type settings struct {
@@ -28,6 +43,15 @@ type settings struct {
 	secrets map[string]string
 	// files are the env files that they were deployed with.
 	files []string
+	// passwords are those of their databases.
+	passwords []string
+}
+
+// opensDatabase reports whether a value is the password of one of the databases, or a URL with it.
+func (set *settings) opensDatabase(value string) bool {
+	return slices.ContainsFunc(set.passwords, func(password string) bool {
+		return strings.TrimSpace(value) == password || strings.Contains(value, ":"+password+"@")
+	})
 }
 
 func (set *settings) has(name, value string) bool { return slices.Contains(set.values[name], value) }
@@ -65,6 +89,11 @@ func (d *deploy) settingsOf(specs []swarm.ServiceSpec, sent []swarm.SecretSpec, 
 				set.secrets[ref.SecretName] = string(stored.Spec.Data)
 			}
 		}
+		values, secrets := swarmapi.InitialPasswords(spec)
+		for _, name := range secrets {
+			values = append(values, strings.TrimSpace(set.secrets[name]))
+		}
+		set.passwords = append(set.passwords, values...)
 	}
 	return set
 }
@@ -92,28 +121,37 @@ func (d *deploy) deployed(role admin.Role, stacks ...string) *settings {
 func (d *deploy) checkVariables(o api.CopyOptions, role admin.Role) error {
 	theirs, running := d.deployed(role, d.sources...), d.deployed(role, d.stack)
 	wanted := d.settingsOf(d.wanted.Services, d.wanted.Secrets, role)
-	var reasons, shared []string
+	isTheirs := func(name, value string) bool {
+		return theirs.has(name, value) && !running.has(name, value) && !theirs.opensDatabase(value)
+	}
+	var reasons, shared, credentials []string
 	for _, file := range slices.Sorted(maps.Keys(o.EnvFiles)) {
 		var same []string
-		differs, isNew := false, false
+		differs := false
 		for name, value := range o.EnvFiles[file] {
-			if theirs.has(name, value) {
+			if isTheirs(name, value) {
 				same = append(same, name)
-				isNew = isNew || !running.has(name, value)
-			} else if theirs.values[name] != nil {
-				differs = true
 			}
+			differs = differs || theirs.values[name] != nil && !theirs.has(name, value)
 		}
 		slices.Sort(same)
 		// The source's own file may have been edited since, for example to try another version.
-		if isTheirFile := !differs || slices.Contains(theirs.files, file); isTheirFile && isNew {
+		if isTheirFile := !differs || slices.Contains(theirs.files, file); isTheirFile && len(same) > 0 {
 			reasons = append(reasons, fmt.Sprintf("%s gives it the same %s", file, strings.Join(same, ", ")))
-		} else if isNew {
+		} else {
 			shared = append(shared, same...)
 		}
 	}
+	for _, name := range slices.Sorted(maps.Keys(wanted.values)) {
+		if slices.ContainsFunc(wanted.values[name], func(value string) bool { return isCredential(name, value) && isTheirs(name, value) }) {
+			credentials = append(credentials, name)
+		}
+	}
+	if len(credentials) > 0 {
+		reasons = append(reasons, "it has the same credentials in "+strings.Join(credentials, ", "))
+	}
 	for _, name := range slices.Sorted(maps.Keys(wanted.secrets)) {
-		if data := wanted.secrets[name]; theirs.hasSecret(data) && !running.hasSecret(data) {
+		if data := wanted.secrets[name]; theirs.hasSecret(data) && !running.hasSecret(data) && !theirs.opensDatabase(data) {
 			reasons = append(reasons, "secret "+name+" has the same data")
 		}
 	}

@@ -16,6 +16,24 @@ import (
 // suffix _FILE, each names a file that has the password.
 const initialPasswords = "POSTGRES_PASSWORD MYSQL_PASSWORD MYSQL_ROOT_PASSWORD MARIADB_PASSWORD MARIADB_ROOT_PASSWORD MONGO_INITDB_ROOT_PASSWORD"
 
+// InitialPasswords returns the passwords with which a service creates its database, and the names of the secrets that
+// have such a password.
+func InitialPasswords(spec swarm.ServiceSpec) (values, secrets []string) {
+	c := spec.TaskTemplate.ContainerSpec
+	if c == nil {
+		return nil, nil
+	}
+	for name := range strings.FieldsSeq(initialPasswords) {
+		if value := variableOf(c, name); value != "" {
+			values = append(values, value)
+		}
+		if ref := secretAt(c, variableOf(c, name+"_FILE")); ref != nil {
+			secrets = append(secrets, ref.SecretName)
+		}
+	}
+	return values, secrets
+}
+
 // passwordWarnings warns of a new password that a database ignores, and that so locks its clients out.
 func passwordWarnings(old *object.Service, spec swarm.ServiceSpec) (warnings warning.List) {
 	was, now := old.Spec.TaskTemplate.ContainerSpec, spec.TaskTemplate.ContainerSpec

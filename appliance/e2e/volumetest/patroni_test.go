@@ -200,19 +200,18 @@ func (p *patroni) cutAllPower() {
 
 // stage starts a copy with passwords of its own.
 func (p *patroni) stage() {
-	p.Shell(p.manager, "cp replication_password.txt production.txt; openssl rand -hex 16 | tee db_password.txt >replication_password.txt")
+	p.next("mkdir staging")
 	p.loadBaseImages()
 	p.next("--from")
 	p.Find(p.next("count(*)"), `(?m)^ +(3)\s*$`)
-	p.Shell(p.manager, "skep exec staging_postgres sql -c 'DELETE FROM orders'; skep stack rm staging; mv production.txt replication_password.txt")
+	p.Shell(p.manager, "skep exec staging_postgres sql -c 'DELETE FROM orders'; skep stack rm staging")
 	if got := p.db.query("SELECT count(*) FROM orders"); got != "3" {
 		p.tb.Errorf("the source has %s orders", got)
 	}
 }
 
-// changePassword deploys the password that stage has left.
 func (p *patroni) changePassword() {
-	p.Shell(p.manager, "skep stack deploy store; skep exec store_postgres sql -c 'INSERT INTO orders VALUES (4)'")
+	p.Shell(p.manager, "openssl rand -hex 16 >db_password.txt; skep stack deploy store; skep exec store_postgres sql -c 'INSERT INTO orders VALUES (4)'")
 	out, err := p.Try(p.tb.Context(), fmt.Sprintf("PGPASSWORD='%s' %spsql -c 'SELECT 1' '%s'", dbPassword, p.db.bin, p.db.address))
 	if err == nil || !strings.Contains(out, "password authentication failed") {
 		p.tb.Errorf("with the old password: %v: %s", err, out)

@@ -50,8 +50,8 @@ networks:
   cluster: {internal: true}
 
 secrets:
-  db_password: {file: db_password.txt}
-  replication_password: {file: replication_password.txt}
+  db_password: {file: "${PASSWORDS:-.}/db_password.txt"}
+  replication_password: {file: "${PASSWORDS:-.}/replication_password.txt"}
 
 volumes:
   postgres:
