@@ -145,17 +145,20 @@ func (s *Store) checkDigest(d, got digest.Digest, path string) error {
 // All yields the digests and sizes of all blobs.
 func (s *Store) All() iter.Seq2[digest.Digest, int64] {
 	return func(yield func(digest.Digest, int64) bool) {
-		entries, err := os.ReadDir(s.blobs())
-		if err != nil {
-			return
-		}
-		for _, e := range entries {
-			fi, err := e.Info()
-			d := digest.NewDigestFromEncoded(digest.SHA256, e.Name())
-			if err != nil || Check(d) != nil {
-				continue
+		for d := range s.Digests() {
+			if size, err := s.Size(d); err == nil && !yield(d, size) {
+				return
 			}
-			if !yield(d, fi.Size()) {
+		}
+	}
+}
+
+// Digests is [Store.All] without the sizes, which cost a system call each.
+func (s *Store) Digests() iter.Seq[digest.Digest] {
+	return func(yield func(digest.Digest) bool) {
+		entries, _ := os.ReadDir(s.blobs()) // a directory that cannot be read has no blobs to remove
+		for _, e := range entries {
+			if d := digest.NewDigestFromEncoded(digest.SHA256, e.Name()); Check(d) == nil && !yield(d) {
 				return
 			}
 		}

@@ -131,6 +131,7 @@ func TestSweep_KeepsAnImageThatCannotBeReadForAMoment(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	n.reopen(t) // or it would remember the image's layers
 	// Reading a directory fails, as reading a file does during an I/O error.
 	manifest, aside := filepath.Join(n.dir, "blobs/sha256", rec.Manifest.Encoded()), filepath.Join(n.dir, "manifest")
 	if err = errors.Join(os.Rename(manifest, aside), os.Mkdir(manifest, 0o700)); err != nil {

@@ -64,6 +64,7 @@ type Store struct {
 
 	state            atomic.Pointer[catalog.Catalog]
 	currentInventory atomic.Pointer[inventory]
+	layerLists       atomic.Pointer[layerLists]
 	making           chan struct{} // size 1: held while a blob is made
 	// write is held while state changes, and during a sweep.
 	write sync.Mutex

@@ -17,7 +17,7 @@ func (s *Store) readNames() error {
 	path := s.statePath()
 	st, err := catalog.Read(path)
 	if err == nil && st != nil {
-		s.state.Store(st)
+		s.state.Store(st.Freeze())
 		return nil
 	}
 	if err != nil {
@@ -25,7 +25,7 @@ func (s *Store) readNames() error {
 			return fmt.Errorf("%w; cannot rename the damaged file: %w", err, asideErr)
 		}
 	}
-	s.state.Store(s.rebuildState())
+	s.state.Store(s.rebuildState().Freeze())
 	if found := len(s.state.Load().Images); err != nil || found > 0 {
 		s.log.Error("the file with the image names is damaged or missing; pull, load or tag the images again", "file", path, "err", err, "images", found)
 	}

@@ -24,7 +24,7 @@ func (s *Store) changeLocked(change func(*catalog.Catalog) error) error {
 	if err := st.Write(s.statePath()); err != nil {
 		return err
 	}
-	s.state.Swap(st).MarkReplaced()
+	s.state.Swap(st.Freeze()).MarkReplaced()
 	return nil
 }
 

@@ -27,6 +27,9 @@ type Catalog struct {
 	Evidence map[digest.Digest]trust.Evidence `json:",omitempty"`
 
 	replaced chan struct{} // closed when another catalog has become current
+	// targets and keys are the results of Targets and KeysOfTarget. They are nil while the catalog may change.
+	targets map[digest.Digest][]digest.Digest
+	keys    map[digest.Digest][]string
 }
 
 // Record is one image.
@@ -84,6 +87,20 @@ func (st *Catalog) Clone() *Catalog {
 		c.Seen = map[string]string{}
 	}
 	return c
+}
+
+// Freeze indexes a catalog that is about to become current, and returns it. Without the index, a list of all images
+// would search all names for each of them.
+func (st *Catalog) Freeze() *Catalog {
+	st.targets = make(map[digest.Digest][]digest.Digest, len(st.Images))
+	st.keys = make(map[digest.Digest][]string, len(st.Images))
+	for target, rec := range st.Images {
+		st.targets[rec.Config] = append(st.targets[rec.Config], target)
+	}
+	for key, target := range st.Names {
+		st.keys[target] = append(st.keys[target], key)
+	}
+	return st
 }
 
 // Replaced returns a channel that is closed when another catalog has become current.

@@ -84,6 +84,9 @@ func (st *Catalog) Image(id digest.Digest) (Record, bool) {
 
 // Targets are the targets of all images with the given ID, in order.
 func (st *Catalog) Targets(id digest.Digest) []digest.Digest {
+	if st.targets != nil {
+		return slices.Sorted(slices.Values(st.targets[id]))
+	}
 	var found []digest.Digest
 	for target, rec := range st.Images {
 		if rec.Config == id {
@@ -101,6 +104,9 @@ func (st *Catalog) SortedTargets() []digest.Digest {
 
 // KeysOfTarget are the keys of all names of a target, in order.
 func (st *Catalog) KeysOfTarget(target digest.Digest) []string {
+	if st.keys != nil {
+		return slices.Sorted(slices.Values(st.keys[target]))
+	}
 	var keys []string
 	for key, t := range st.Names {
 		if t == target {
