@@ -13,6 +13,12 @@ import (
 
 // List returns all images, one entry for each ID.
 func (s *Store) List(ctx context.Context) ([]image.Summary, error) {
+	list, _, err := s.list(ctx, s.sizes())
+	return list, err
+}
+
+// list also returns the image of each entry.
+func (s *Store) list(ctx context.Context, sizes *layerSizes) ([]image.Summary, []Image, error) {
 	st := s.state.Load()
 	ids := st.IDs()
 	list := make([]image.Summary, 0, len(ids))
@@ -20,7 +26,7 @@ func (s *Store) List(ctx context.Context) ([]image.Summary, error) {
 	loaded := make([]Image, 0, len(ids))
 	for _, id := range ids {
 		if err := ctx.Err(); err != nil {
-			return nil, err
+			return nil, nil, err
 		}
 		rec, _ := st.Image(id)
 		img, err := s.Read(rec)
@@ -38,18 +44,18 @@ func (s *Store) List(ctx context.Context) ([]image.Summary, error) {
 		summary := image.Summary{
 			ID: img.ID(), ParentID: img.Parent, RepoTags: tags, RepoDigests: digests,
 			Labels:     img.Spec.Config.Labels,
-			Size:       s.size(img),
+			Size:       sizes.ofImage(img),
 			Containers: int64(len(s.config.InUse(img.ID()))),
 			Created:    unixTime(img.Spec.Created),
 		}
 		for d := range unique(img.Spec.RootFS.DiffIDs) {
 			if shared[d] > 1 {
-				summary.SharedSize += s.layerSize(d)
+				summary.SharedSize += sizes.info(d).Size
 			}
 		}
 		list = append(list, summary)
 	}
-	return list, nil
+	return list, loaded, nil
 }
 
 // unixTime returns a time for the API. A missing one is that of the zero time: clients print
@@ -69,23 +75,6 @@ func unique(ds []digest.Digest) map[digest.Digest]bool {
 	return set
 }
 
-// size returns the bytes of an image's files. A layer that occurs twice counts once.
-func (s *Store) size(img Image) int64 {
-	var n int64
-	for d := range unique(img.Spec.RootFS.DiffIDs) {
-		n += s.layerSize(d)
-	}
-	return n
-}
-
-func (s *Store) layerSize(d digest.Digest) int64 {
-	info, err := s.layers.Info(d)
-	if err != nil {
-		return 0
-	}
-	return info.Size
-}
-
 // Inspect describes an image.
 func (s *Store) Inspect(_ context.Context, ref string) (image.InspectResponse, error) {
 	st := s.state.Load()
@@ -103,7 +92,7 @@ func (s *Store) Inspect(_ context.Context, ref string) (image.InspectResponse, e
 		ID: rec.ID(), RepoTags: tags, RepoDigests: digests,
 		Author: c.Author, Config: &c.Config,
 		Architecture: c.Architecture, Variant: c.Variant, Os: c.OS, OsVersion: c.OSVersion,
-		Size:        s.size(img),
+		Size:        s.sizes().ofImage(img),
 		RootFS:      image.RootFS{Type: "layers"},
 		GraphDriver: &storage.DriverData{Name: "overlay2"},
 		Metadata:    image.Metadata{LastTagTime: rec.Tagged},
@@ -150,16 +139,17 @@ func (s *Store) History(_ context.Context, ref string) ([]image.HistoryResponseI
 	}
 	items := []image.HistoryResponseItem{}
 	layers := img.Spec.RootFS.DiffIDs
+	sizes := s.sizes()
 	for _, h := range img.Spec.History {
 		item := image.HistoryResponseItem{ID: "<missing>", Created: unixTime(h.Created), CreatedBy: h.CreatedBy, Comment: h.Comment}
 		if !h.EmptyLayer && len(layers) > 0 {
-			item.Size = s.layerSize(layers[0])
+			item.Size = sizes.info(layers[0]).Size
 			layers = layers[1:]
 		}
 		items = append(items, item)
 	}
 	for _, d := range layers { // that the history does not mention
-		items = append(items, image.HistoryResponseItem{ID: "<missing>", Created: unixTime(nil), Size: s.layerSize(d)})
+		items = append(items, image.HistoryResponseItem{ID: "<missing>", Created: unixTime(nil), Size: sizes.info(d).Size})
 	}
 	slices.Reverse(items)
 	if len(items) > 0 {

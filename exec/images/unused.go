@@ -43,6 +43,7 @@ func (s *Store) Unused() (all []Unused) {
 			s.delivered.Delete(id)
 		}
 	}
+	sizes := s.sizes()
 	for _, id := range st.IDs() {
 		rec, _ := st.Image(id)
 		img, err := s.Read(rec)
@@ -53,7 +54,7 @@ func (s *Store) Unused() (all []Unused) {
 		if !ok {
 			s.blobs.Touch(id)
 		}
-		u.Layers = s.footprint(img)
+		u.Layers = sizes.footprint(img)
 		for diffID := range u.Layers {
 			shared[diffID] = shared[diffID] || !ok
 		}

@@ -19,23 +19,11 @@ func (s *Store) unpackedSize(diffID digest.Digest) int64 {
 	return cmp.Or(info.Disk, info.Size)
 }
 
-// footprint returns what each layer of an image takes on the disk, packed and unpacked, by diffID.
-func (s *Store) footprint(img Image) map[digest.Digest]int64 {
-	sizes := map[digest.Digest]int64{}
-	for i, diffID := range img.Spec.RootFS.DiffIDs {
-		info, _ := s.layers.Info(diffID)
-		sizes[diffID] = cmp.Or(info.Disk, info.Size)
-		for blob := range unique([]digest.Digest{img.Content.Layers[i].Digest, info.Blob}) {
-			packed, _ := s.blobs.Size(blob) // it need not be here
-			sizes[diffID] += packed
-		}
-	}
-	return sizes
-}
-
 // DiskUsage returns the images with the sizes that they have on the disk, their total, and what a prune of all frees.
 func (s *Store) DiskUsage(ctx context.Context) (usage image.DiskUsage, err error) {
-	if usage.Items, err = s.List(ctx); err != nil {
+	sizes := s.sizes()
+	var loaded []Image
+	if usage.Items, loaded, err = s.list(ctx, sizes); err != nil {
 		return usage, err
 	}
 	type layer struct {
@@ -46,16 +34,11 @@ func (s *Store) DiskUsage(ctx context.Context) (usage image.DiskUsage, err error
 	layers, isNeeded := map[digest.Digest]layer{}, s.needed(ctx, usage.Items)
 	footprints := make([]map[digest.Digest]int64, len(usage.Items))
 	for i, item := range usage.Items {
-		rec, _ := s.Catalog().Image(digest.Digest(item.ID))
-		img, err := s.Read(rec)
-		if err != nil {
-			continue // it has just been removed
-		}
-		stays := item.Containers > 0 || isNeeded[rec.Config]
+		stays := item.Containers > 0 || isNeeded[loaded[i].Config]
 		if stays { // a client that works out itself what is reclaimable goes by this
 			usage.Items[i].Containers = max(item.Containers, 1)
 		}
-		footprints[i] = s.footprint(img)
+		footprints[i] = sizes.footprint(loaded[i])
 		for diffID, size := range footprints[i] {
 			l := layers[diffID]
 			layers[diffID] = layer{size: max(l.size, size), images: l.images + 1, stays: l.stays || stays}
