@@ -56,6 +56,7 @@ func single() []benchmark {
 	return []benchmark{
 		{"appliance/e2e/swarmtest", "^BenchmarkBuild$/^run$", "5x"},
 		{"appliance/e2e/swarmtest", "^BenchmarkRebuild$", "7x"},
+		{"appliance/e2e/swarmtest", "^BenchmarkImages$", "1x"},
 		{"appliance/e2e/swarmtest", "^BenchmarkDeploy$", "1x"},
 		{"appliance/e2e/setuptest", "^BenchmarkSetup$", "5x"},
 		{"admin/dashboard", "^Benchmark(FirstPicture|Watching)$", "5s"},

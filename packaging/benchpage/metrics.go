@@ -78,6 +78,18 @@ func ofContainers() []metric {
 			value: "Engine/skep list-s", unit: "ms", scale: 1e-3, peer: "dockerd", peerValue: "Engine/dockerd list-s",
 		},
 		{
+			name: "`docker system df`", method: "with 500 images",
+			value: "Images/skep df-s", unit: "ms", scale: 1e-3, peer: "dockerd", peerValue: "Images/dockerd df-s", ratio: atMost(1),
+		},
+		{
+			name: "`docker rmi`", method: "of those 500, in one command",
+			value: "Images/skep rmi-s", unit: "s", peer: "dockerd", peerValue: "Images/dockerd rmi-s", ratio: atMost(1),
+		},
+		{
+			name: "a large layer", method: "buildx copies 200 MB of programs, after one small file has changed",
+			value: "Images/skep layer-s", unit: "s", peer: "dockerd", peerValue: "Images/dockerd layer-s", ratio: atMost(1),
+		},
+		{
 			name: "pull", method: "the sources of Go's tools, from a registry on the machine", why: whyPull,
 			value: "Engine/skep pull-s", unit: "ms", scale: 1e-3, peer: "dockerd", peerValue: "Engine/dockerd pull-s", ratio: atMost(0.33),
 		},

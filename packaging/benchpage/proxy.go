@@ -8,6 +8,7 @@ func ofProxy() []metric {
 			value: "kept/s", unit: "/s", ratio: atLeast(1.2),
 		},
 		{name: "requests over TLS, new connections", method: "the same, one request on each", value: "new/s", unit: "/s", ratio: atLeast(1)},
+		{name: "requests with gzip", method: "kept connections, and a page of 32 kB; nginx compresses at its default level, 1", value: "gzip/s", unit: "/s", ratio: atLeast(1)},
 		{
 			name: "memory of the proxy, idle", method: "anonymous memory, with one route",
 			value: "idle-MiB", unit: "MiB", ratio: atMost(0.3),

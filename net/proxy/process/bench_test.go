@@ -34,7 +34,9 @@ func BenchmarkProxy(b *testing.B) {
 	if os.Getenv("SKEP_BINARY") == "" {
 		needs.Extra(b, "needs SKEP_BINARY, Traefik and nginx: run make bench")
 	}
-	nginx(b, 1, "server { listen "+benchBackend+"; return 200 ok; }")
+	pages := b.TempDir()
+	file(b, pages, "page", pt.Must(os.ReadFile("../../../docs/commands.md"))[:32_000])
+	nginx(b, 1, "server { listen "+benchBackend+"; default_type text/html; location / { return 200 ok; } location /page { root "+pages+"; } }")
 	for _, peer := range []struct {
 		name  string
 		start func(*testing.B, proxy.Config) (pid int)
@@ -48,8 +50,9 @@ func BenchmarkProxy(b *testing.B) {
 				if routes == 1 {
 					b.ReportMetric(anonymous, "idle-MiB")
 					b.ReportMetric(all, "rss-MiB")
-					wrk(b, pid, "kept")
-					wrk(b, pid, "new", "-H", "Connection: close")
+					wrk(b, pid, "kept", "/")
+					wrk(b, pid, "gzip", "/page", "-H", "Accept-Encoding: gzip")
+					wrk(b, pid, "new", "/", "-H", "Connection: close")
 				} else {
 					b.ReportMetric(anonymous, "routes-MiB")
 				}
@@ -65,7 +68,9 @@ func benchConfig(n int) proxy.Config {
 	for i := 1; i < n; i++ {
 		routes = append(routes, pt.Route(fmt.Sprintf("site%d.test", i), "/", netip.MustParseAddrPort(fmt.Sprint("127.0.0.1:", 10000+i))))
 	}
-	return pt.Config(append(routes, pt.Route("localhost", "/", netip.MustParseAddrPort(benchBackend)))...)
+	measured := pt.Route("localhost", "/", netip.MustParseAddrPort(benchBackend))
+	measured.Compress = true
+	return pt.Config(append(routes, measured)...)
 }
 
 func startSkep(b *testing.B, c proxy.Config) (pid int) {
@@ -94,11 +99,11 @@ func startTraefik(b *testing.B, c proxy.Config) int {
 	var routers, services, certificates strings.Builder
 	for i, r := range c.Routes {
 		chain, key := pairFiles(b, dir, c, r)
-		fmt.Fprintf(&routers, "    r%d: {rule: \"Host(`%s`)\", service: s%[1]d, tls: {}}\n", i, r.Hosts[0])
+		fmt.Fprintf(&routers, "    r%d: {rule: \"Host(`%s`)\", service: s%[1]d, tls: {}, middlewares: [gzip]}\n", i, r.Hosts[0])
 		fmt.Fprintf(&services, "    s%d: {loadBalancer: {servers: [{url: \"http://%s\"}]}}\n", i, r.Backends[0])
 		fmt.Fprintf(&certificates, "    - {certFile: %q, keyFile: %q}\n", chain, key)
 	}
-	routes := file(b, dir, "routes.yml", fmt.Appendf(nil, "http:\n  routers:\n%s  services:\n%stls:\n  certificates:\n%s", &routers, &services, &certificates))
+	routes := file(b, dir, "routes.yml", fmt.Appendf(nil, "http:\n  middlewares: {gzip: {compress: {}}}\n  routers:\n%s  services:\n%stls:\n  certificates:\n%s", &routers, &services, &certificates))
 	static := "global: {checkNewVersion: false, sendAnonymousUsage: false}\nentryPoints: {web: {address: \":443\"}}\nproviders: {file: {filename: %q}}\n"
 	static += "accessLog: {filePath: %q, bufferingSize: 100}\n"
 	return daemon(b, "traefik", "--configFile", file(b, dir, "traefik.yml", fmt.Appendf(nil, static, routes, filepath.Join(dir, "access.log"))))
@@ -108,7 +113,7 @@ func startNginx(b *testing.B, c proxy.Config) int {
 	b.Helper()
 	dir := b.TempDir()
 	text := `ssl_protocols TLSv1.2 TLSv1.3; proxy_http_version 1.1; proxy_set_header Connection ""; proxy_set_header Host $host;
-		proxy_set_header X-Forwarded-For $remote_addr; proxy_set_header X-Forwarded-Proto $scheme; server_names_hash_max_size 8192;`
+		proxy_set_header X-Forwarded-For $remote_addr; proxy_set_header X-Forwarded-Proto $scheme; server_names_hash_max_size 8192; gzip on;`
 	var servers strings.Builder
 	for i, r := range c.Routes {
 		chain, key := pairFiles(b, dir, c, r)
@@ -121,7 +126,7 @@ func startNginx(b *testing.B, c proxy.Config) int {
 func nginx(b *testing.B, workers int, http string) int {
 	b.Helper()
 	dir := b.TempDir()
-	text := fmt.Sprintf(`daemon off; pid pid; worker_processes %d; events { worker_connections 1000; }
+	text := fmt.Sprintf(`daemon off; user root; pid pid; worker_processes %d; events { worker_connections 1000; }
 		http { access_log off; keepalive_requests 1000000; client_body_temp_path t; proxy_temp_path t;
 		fastcgi_temp_path t; uwsgi_temp_path t; scgi_temp_path t; %s }`, workers, http)
 	return daemon(b, "nginx", "-p", dir, "-e", "stderr", "-c", file(b, dir, "nginx.conf", []byte(text)))
@@ -187,10 +192,10 @@ func processorTime(pid int) float64 {
 }
 
 // wrk reports the requests a second, and the processor time for each, which a busy machine distorts less.
-func wrk(b *testing.B, pid int, name string, args ...string) {
+func wrk(b *testing.B, pid int, name, path string, args ...string) {
 	b.Helper()
 	before := processorTime(pid)
-	args = append(args, "-t", "1", "-c", "64", "-d", fmt.Sprint(int(loadTime.Seconds())), "https://localhost/")
+	args = append(args, "-t", "1", "-c", "64", "-d", fmt.Sprint(int(loadTime.Seconds())), "https://localhost"+path)
 	out, err := exec.Command(needs.Program(b, "wrk"), args...).CombinedOutput()
 	rate := regexp.MustCompile(`Requests/sec:\s+([\d.]+)`).FindSubmatch(out)
 	if err != nil || rate == nil || bytes.Contains(out, []byte("Non-2xx")) {
