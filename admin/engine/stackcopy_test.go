@@ -290,3 +290,18 @@ func TestStackCopy_RefusesCredentialsButNotTheDatabasesPassword(t *testing.T) {
 		}
 	}
 }
+
+func TestStackCopy_StaysACopyWhenItsDataHasMovedToOtherVolumes(t *testing.T) {
+	w := newCopySwarm(t, `{services: {db: {image: db, environment: {MAIL: "${MAIL}"}, volumes: ["pg:/pg"]}}, volumes: {pg: {driver: skep}}}`)
+	w.copy(api.CopyOptions{}, "")
+	w.deploy("test", w.request(api.CopyOptions{}), "")
+	w.succeed("test")
+	w.set("test_pg", func(v *object.Volume) { v.CloneOf = nil })
+	w.deploy("test", w.request(api.CopyOptions{}, "MAIL=real"), "--allow-same-variables")
+
+	// The flag says what it has allowed.
+	plan := w.do("POST /skep/stacks/test/plan", w.request(api.CopyOptions{SameVariables: true}, "MAIL=real"), "")
+	if !strings.Contains(plan, "Allowed by --allow-same-variables") {
+		t.Errorf("got %s", plan)
+	}
+}

@@ -18,6 +18,9 @@ type StackDecisions struct {
 	// Advised has the IDs of the last deploy's warnings that are shown once, so that the next deploy does not
 	// repeat them; see package warning.
 	Advised []string
+	// CopyOf is the stack whose data this one has started with. It outlasts the volumes with [VolumeClone], whose data
+	// may have moved on to others, as in the upgrade of a database.
+	CopyOf string `cbor:",omitempty" json:",omitempty" format:"7"`
 }
 
 // StackKind says by which rules the files of a stack are read.

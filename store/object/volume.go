@@ -112,8 +112,7 @@ type VolumeDefaults struct {
 	DataSince int64 `cbor:",omitempty" json:",omitzero"`
 }
 
-// VolumeClone says where a volume of a stack's copy has got its first data. A stack is a copy for as long as it has such
-// a volume.
+// VolumeClone says where a volume of a stack's copy has got its first data.
 type VolumeClone struct {
 	// Stack and Volume are the names of the source.
 	Stack, Volume string

@@ -84,7 +84,9 @@ func (a *API) record(ctx context.Context, plan stackplan.CheckedPlan, decided *o
 		}
 		// decided has the choices that later deploys must keep (decisions.go).
 		if decided != nil {
-			putDecisions(tx, object.Copy(decided))
+			next := object.Copy(decided)
+			next.CopyOf = stackcopy.SourceOf(s, planned.Stack)
+			putDecisions(tx, next)
 		}
 		return nil
 	})

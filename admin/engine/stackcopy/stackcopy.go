@@ -1,11 +1,12 @@
 // Package stackcopy has the rules that keep a copy of a stack apart from its source, the stack whose data it has started
 // with. Both are deployed from the same Compose file, which has the source's host names, ports and passwords.
 //
-// A stack is a copy for as long as it has a volume with [object.VolumeClone], so the rules apply to each of its deploys.
+// A stack is a copy until its services and its volumes are removed, so the rules apply to each of its deploys.
 // They only read the state. Package volumeapi copies the data.
 package stackcopy
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/containerd/errdefs"
@@ -78,7 +79,7 @@ type deploy struct {
 // same unless the stack is a copy, or o.From is set. It refuses a copy that could act as its source, or change its data.
 func Isolate(s *store.Snapshot, stack string, wanted api.StackObjects, o api.CopyOptions, role admin.Role) (_ api.StackObjects, notes []string, _ error) {
 	d := deploy{state: s, stack: stack, isFirst: o.From != "" || Unfinished(s, stack)}
-	for next := sourceOf(s, stack, o.From); next != "" && next != stack && !slices.Contains(d.sources, next); next = sourceOf(s, next, "") {
+	for next := cmp.Or(o.From, SourceOf(s, stack)); next != "" && next != stack && !slices.Contains(d.sources, next); next = SourceOf(s, next) {
 		d.sources = append(d.sources, next)
 	}
 	if len(d.sources) == 0 {
@@ -103,12 +104,20 @@ func Isolate(s *store.Snapshot, stack string, wanted api.StackObjects, o api.Cop
 	return d.wanted, d.notes, nil
 }
 
-// sourceOf returns the source of a stack, or "". asked is the one that a request names.
-func sourceOf(s *store.Snapshot, stack, asked string) string {
-	if list := clones(s, stack); asked == "" && len(list) > 0 {
+// SourceOf returns the stack of which a stack is a copy, or "".
+func SourceOf(s *store.Snapshot, stack string) string {
+	if list := clones(s, stack); len(list) > 0 {
 		return list[0].CloneOf.Stack
 	}
-	return asked
+	decided, ok := s.StackDecisions.Get(stack)
+	if !ok || decided.CopyOf == "" {
+		return ""
+	}
+	hasVolumes := slices.ContainsFunc(slices.Collect(s.Volumes.All()), func(v *object.Volume) bool { return v.Labels[api.StackLabel] == stack && !v.Removing })
+	if !hasVolumes && len(servicesOf(s, stack)) == 0 {
+		return "" // a new stack may take the name
+	}
+	return decided.CopyOf
 }
 
 func refuse(format string, args ...any) error {

@@ -166,6 +166,9 @@ func (d *deploy) checkVariables(o api.CopyOptions, role admin.Role) error {
 		return refuse("stack %s could act as stack %s, and send its mail or charge its customers: %s. Give the copy its own values with --env-file, and in the files of env_file and secrets; "+
 			"only the passwords of copied databases must stay the same. If these values are harmless, add --allow-same-variables", d.stack, d.sources[0], strings.Join(reasons, "; "))
 	}
+	if len(reasons) > 0 {
+		d.note("Allowed by --allow-same-variables, although stack %s could act as stack %s: %s.", d.stack, d.sources[0], strings.Join(reasons, "; "))
+	}
 	if len(shared) > 0 {
 		d.note("These variables have the same values as in stack %s: %s.", d.sources[0], strings.Join(slices.Compact(slices.Sorted(slices.Values(shared))), ", "))
 	}

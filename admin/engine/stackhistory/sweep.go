@@ -6,6 +6,7 @@ import (
 
 	"skep/admin/api"
 	"skep/admin/engine/pipeline"
+	"skep/admin/engine/stackcopy"
 	"skep/admin/engine/swarmstate"
 	"skep/store"
 	"skep/store/object"
@@ -75,16 +76,16 @@ const maxRemembered = 100
 
 // sweepDecisions reduces the decisions of removed stacks to the mounts whose data may still be on a node, so that a
 // later deploy of the same stack finds that data. A swarm volume needs no decision, because its own labels say which
-// path it holds.
+// path it holds. A copy of another stack stays one while it has volumes.
 func sweepDecisions(tx *store.Tx, removed []*object.StackDecisions) {
 	slices.SortFunc(removed, func(a, b *object.StackDecisions) int { return b.UpdatedAt.Compare(a.UpdatedAt) })
 	for i, d := range removed {
-		left := &object.StackDecisions{ID: d.ID, Meta: d.Meta}
+		left := &object.StackDecisions{ID: d.ID, Meta: d.Meta, CopyOf: stackcopy.SourceOf(tx.Base(), d.ID)}
 		left.Mounts = slices.DeleteFunc(slices.Clone(d.Mounts), func(m object.MountDecision) bool { return !mayHaveData(tx.Base(), m) })
 		switch {
-		case len(left.Mounts) == 0 || i >= maxRemembered:
+		case len(left.Mounts) == 0 && left.CopyOf == "" || i >= maxRemembered:
 			tx.Delete(d)
-		case len(left.Mounts) < len(d.Mounts) || d.ReadAs != "":
+		case len(left.Mounts) < len(d.Mounts) || d.ReadAs != "" || left.CopyOf != d.CopyOf:
 			tx.Update(left)
 		}
 	}
