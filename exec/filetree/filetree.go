@@ -2,7 +2,7 @@
 //
 // Compose bind-mounts a project's files from the user's machine, but a swarm's tasks run elsewhere. A deploy therefore
 // packs each mounted file or directory as a tree: a gzipped tar whose first entry is called [Top]. The tree is cut into
-// parts, and each part is a secret of the service. So it is replicated, encrypted and backed up with the swarm's state,
+// parts of any size, and each part is a secret of the service. So it is replicated, encrypted and backed up with the swarm's state,
 // and a rollback brings back the tree that the earlier spec names.
 package filetree
 
@@ -18,6 +18,7 @@ import (
 	"path"
 	"strconv"
 	"strings"
+	"sync"
 )
 
 const (
@@ -59,7 +60,42 @@ func Unpack(dir string, packed []byte, used *Usage) error {
 		return err
 	}
 	defer root.Close()
-	return eachEntry(packed, used, func(h *tar.Header, content io.Reader, first bool) error { return write(root, h, content, first) })
+	u := &unpacker{root: root}
+	defer u.closeDir()
+	return eachEntry(packed, used, u.write)
+}
+
+// Excerpt returns a tree with the directories of another, and with those of its files whose paths below [Top] are wanted.
+func Excerpt(packed []byte, wanted func(name string) bool) ([]byte, error) {
+	var b bytes.Buffer
+	zipped, _ := gzip.NewWriterLevel(&b, gzip.BestSpeed) // the level is valid
+	w := tar.NewWriter(zipped)
+	err := eachEntry(packed, &Usage{}, func(h *tar.Header, content io.Reader, first bool) error {
+		if !first && h.Typeflag != tar.TypeDir && !wanted(pathOf(h)) {
+			return nil
+		}
+		err := w.WriteHeader(&tar.Header{Typeflag: h.Typeflag, Name: h.Name, Linkname: h.Linkname, Size: h.Size, Mode: h.Mode, Uid: h.Uid, Gid: h.Gid})
+		if err == nil {
+			err = Copy(w, content)
+		}
+		return err
+	})
+	err = errors.Join(err, w.Close(), zipped.Close())
+	return b.Bytes(), err
+}
+
+// pathOf returns the path of an entry within its folder.
+func pathOf(h *tar.Header) string { return strings.TrimPrefix(path.Clean(h.Name), Top+"/") }
+
+var buffers = sync.Pool{New: func() any { return new([32 << 10]byte) }}
+
+// Copy is [io.Copy] for many small files. That allocates a buffer for each, which takes longer than to read the file.
+func Copy(to io.Writer, from io.Reader) error {
+	buffer, _ := buffers.Get().(*[32 << 10]byte) // the pool has nothing else
+	defer buffers.Put(buffer)
+	// The wrappers hide the methods with which a file would use a buffer of its own.
+	_, err := io.CopyBuffer(struct{ io.Writer }{to}, struct{ io.Reader }{from}, buffer[:])
+	return err
 }
 
 // eachEntry calls visit for the entries of a tree, while they are within the limits.
@@ -88,8 +124,16 @@ func eachEntry(packed []byte, used *Usage, visit func(h *tar.Header, content io.
 	}
 }
 
-func write(root *os.Root, h *tar.Header, content io.Reader, first bool) (err error) {
-	name := path.Clean(h.Name)
+// unpacker writes the entries of a tree.
+type unpacker struct {
+	root *os.Root
+	// dir is the directory of the last file. The next is usually in it too, and a root opens each element of a path.
+	dir     *os.Root
+	dirName string
+}
+
+func (u *unpacker) write(h *tar.Header, content io.Reader, first bool) error {
+	root, name := u.root, path.Clean(h.Name)
 	switch {
 	// The first entry is bind-mounted. If it were a link, the mount would follow it to a path of the node.
 	case first && (name != Top || h.Typeflag == tar.TypeSymlink):
@@ -99,23 +143,33 @@ func write(root *os.Root, h *tar.Header, content io.Reader, first bool) (err err
 	case h.Typeflag == tar.TypeSymlink:
 		return errors.Join(root.Symlink(h.Linkname, name), root.Lchown(name, h.Uid, h.Gid))
 	case h.Typeflag == tar.TypeDir:
-		err = root.Mkdir(name, 0o700)
+		if err := root.Mkdir(name, 0o700); err != nil {
+			return err
+		}
+		return errors.Join(root.Lchown(name, h.Uid, h.Gid), root.Chmod(name, fs.FileMode(h.Mode&0o777)))
 	case h.Typeflag == tar.TypeReg:
-		err = writeFile(root, name, content)
-	default:
-		return fmt.Errorf("%.100q is not a regular file, directory or symbolic link", h.Name)
+		return u.writeFile(name, h, content)
 	}
-	if err != nil {
-		return err
-	}
-	return errors.Join(root.Lchown(name, h.Uid, h.Gid), root.Chmod(name, fs.FileMode(h.Mode&0o777)))
+	return fmt.Errorf("%.100q is not a regular file, directory or symbolic link", h.Name)
 }
 
-func writeFile(root *os.Root, name string, content io.Reader) error {
-	f, err := root.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+func (u *unpacker) writeFile(name string, h *tar.Header, content io.Reader) (err error) {
+	if dir := path.Dir(name); dir != u.dirName {
+		u.closeDir()
+		if u.dir, err = u.root.OpenRoot(dir); err != nil {
+			return err
+		}
+		u.dirName = dir
+	}
+	f, err := u.dir.OpenFile(path.Base(name), os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
 		return err
 	}
-	_, err = io.Copy(f, content)
-	return errors.Join(err, f.Close())
+	return errors.Join(Copy(f, content), f.Chown(h.Uid, h.Gid), f.Chmod(fs.FileMode(h.Mode&0o777)), f.Close())
+}
+
+func (u *unpacker) closeDir() {
+	if u.dir != nil {
+		_ = u.dir.Close() // it was only searched
+	}
 }

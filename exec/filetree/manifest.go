@@ -10,7 +10,6 @@ import (
 	"io"
 	"io/fs"
 	"maps"
-	"path"
 	"slices"
 	"strings"
 )
@@ -119,7 +118,7 @@ func ManifestOf(packed []byte, version string) (Manifest, error) {
 			content = strings.NewReader(h.Linkname)
 		}
 		if h.Typeflag != tar.TypeDir {
-			m.Sums[strings.TrimPrefix(path.Clean(h.Name), Top+"/")], err = Sum(h.FileInfo().Mode(), content)
+			m.Sums[pathOf(h)], err = Sum(h.FileInfo().Mode(), content)
 		}
 		return err
 	})

@@ -187,8 +187,12 @@ func (f Found) isAsSent(was string) bool { return f.Sum == was || f.Sent != "" &
 // judge adds one path to the change, if it is edited.
 func (m *merger) judge(name string) {
 	was, want := m.sent[name], m.next[name]
+	wasIgnored := m.wasIgnored(name, false)
+	if was == want && !wasIgnored {
+		return
+	}
 	ignored := m.rules.Ignores(name, false)
-	if !ignored && m.wasIgnored(name, false) {
+	if !ignored && wasIgnored {
 		was = "" // it may have been left out so far
 	}
 	if was == want {

@@ -35,7 +35,7 @@ func Sum(mode fs.FileMode, content io.Reader) (string, error) {
 		counted = mode & 0o104
 	}
 	h := sha256.New()
-	_, err := io.Copy(h, content)
+	err := Copy(h, content)
 	return fmt.Sprintf("%o-%.16x", uint32(counted), h.Sum(nil)), err
 }
 

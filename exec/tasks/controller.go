@@ -67,6 +67,8 @@ type Controller struct {
 	askedAt time.Time
 	// isReached is set once [Controller.awaitPath] has succeeded.
 	isReached bool
+	// prepared has the rest of the update of each folder's volume, from the preparation until the start.
+	prepared map[string]func(context.Context) error
 }
 
 // inspect describes the task's container. One that a user restarts has not ended, so it waits for that.
@@ -129,6 +131,9 @@ func (c *Controller) Prepare(ctx context.Context) error {
 		if _, inspectErr := c.inspect(ctx); inspectErr == nil {
 			return nil
 		}
+	}
+	if err == nil {
+		c.prepareFolders(ctx)
 	}
 	return err
 }

@@ -23,6 +23,8 @@ import (
 type Folders interface {
 	// Update brings a volume to the version in packed, unless an edit meets a task's change.
 	Update(ctx context.Context, g volumes.Grant, version string, packed []byte) error
+	// Prepare does the slow part of Update, and changes nothing. The function that it returns does the rest.
+	Prepare(ctx context.Context, g volumes.Grant, version string, packed []byte) func(context.Context) error
 	// Remember notes which files a version has, so that the next one can be compared with it.
 	Remember(volume, version string, packed []byte) error
 }
@@ -68,12 +70,29 @@ func (c *Controller) rememberFolders(ctx context.Context) {
 	}
 }
 
+// prepareFolders shortens [Controller.updateFolders], during which the service may have no task.
+func (c *Controller) prepareFolders(ctx context.Context) {
+	c.prepared = map[string]func(context.Context) error{}
+	for volume, version := range c.versions() {
+		_ = c.withFolder(volume, func(g volumes.Grant, packed []byte) error { // the start meets the same error
+			c.prepared[volume] = c.x.Folders.Prepare(ctx, g, version, packed)
+			return nil
+		})
+	}
+}
+
 // updateFolders brings the task's volumes to the versions in its spec. It belongs to the start, and not to
 // the preparation: until then the previous task runs, and may still write.
 func (c *Controller) updateFolders(ctx context.Context) error {
 	c.carryFolders()
+	prepared := c.prepared
+	c.prepared = nil
 	for volume := range c.versions() {
-		if err := c.updateFolder(ctx, volume); err != nil {
+		update := prepared[volume]
+		if update == nil { // an earlier process of the node has prepared the task, or this is a retry
+			update = func(ctx context.Context) error { return c.updateFolder(ctx, volume) }
+		}
+		if err := update(ctx); err != nil {
 			return err
 		}
 	}
@@ -81,6 +100,13 @@ func (c *Controller) updateFolders(ctx context.Context) error {
 }
 
 func (c *Controller) updateFolder(ctx context.Context, volume string) error {
+	return c.withFolder(volume, func(g volumes.Grant, packed []byte) error {
+		return c.x.Folders.Update(ctx, g, c.versions()[volume], packed)
+	})
+}
+
+// withFolder calls use with the task's grant of a volume, and with the archive of its version.
+func (c *Controller) withFolder(volume string, use func(g volumes.Grant, packed []byte) error) error {
 	granted := grants(c.a.Task)
 	i := slices.IndexFunc(granted, func(g volumes.Grant) bool { return g.Name == volume })
 	if i < 0 {
@@ -91,7 +117,7 @@ func (c *Controller) updateFolder(ctx context.Context, volume string) error {
 		return err
 	}
 	_, packed := takeParts(all, filetree.VersionTarget(volume))
-	return c.x.Folders.Update(ctx, granted[i], c.versions()[volume], packed)
+	return use(granted[i], packed)
 }
 
 // leaveFolders removes a task that has ended from the carriers, and returns each of its volumes to the version of the

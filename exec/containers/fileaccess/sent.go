@@ -102,8 +102,12 @@ func (v opened) manifest(version string) (_ filetree.Manifest, known bool) {
 	return m, err == nil
 }
 
-// keepManifest stores a manifest, and removes the oldest ones.
 func (v opened) keepManifest(m filetree.Manifest) error {
+	return v.keepEncoded(m.Version(), m.Encode())
+}
+
+// keepEncoded stores the manifest of a version, and removes the oldest ones.
+func (v opened) keepEncoded(version string, manifest []byte) error {
 	for _, dir := range []string{filepath.Dir(v.manifests), v.manifests} { // but not that of a volume that has left
 		if err := os.Mkdir(dir, 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
 			return err
@@ -125,7 +129,7 @@ func (v opened) keepManifest(m filetree.Manifest) error {
 			_ = os.Remove(name) // the next call tries again
 		}
 	}
-	return durable.ReplaceVolatile(v.manifestPath(m.Version()), m.Encode())
+	return durable.ReplaceVolatile(v.manifestPath(version), manifest)
 }
 
 // base returns what the volume was last given, as far as that is known.

@@ -9,6 +9,7 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"slices"
 	"syscall"
 	"time"
 
@@ -41,6 +42,11 @@ func (f *Files) Remember(volume, version string, packed []byte) error {
 // Update brings a volume to a version of its folder, before a task starts. It does nothing if an edit meets a task's
 // change. packed is the archive of that version (package filetree), or nil if it has no files.
 func (f *Files) Update(ctx context.Context, g volumes.Grant, version string, packed []byte) error {
+	return f.update(ctx, g, version, packed, nil)
+}
+
+// update is [Files.Update]. It follows p, which may be nil, if that still holds.
+func (f *Files) update(ctx context.Context, g volumes.Grant, version string, packed []byte, p *plan) error {
 	// Wait until the leader has confirmed that this node has the newest data. An old disk would look unwritten.
 	if err := f.Volumes.Provide(ctx, g); err != nil {
 		return err
@@ -58,56 +64,60 @@ func (f *Files) Update(ctx context.Context, g volumes.Grant, version string, pac
 		if err = unix.Flock(int(lock.Fd()), unix.LOCK_EX); err != nil {
 			return err
 		}
-		if err = v.update(ctx, filepath.Join(staging, "next"), version, packed); err != nil {
+		if p == nil || !v.holds(ctx, p) {
+			p, err = v.plan(ctx, version, packed)
+		}
+		if err == nil {
+			err = v.update(filepath.Join(staging, "next"), p)
+		}
+		if err != nil {
 			return fmt.Errorf("update volume %s to the deployed version of its directory: %w", g.Name, err)
 		}
 		return nil
 	})
 }
 
-// update unpacks the new version into the directory staging, and then renames the edited files into the volume. They
+// update unpacks the edited files into the directory staging, and then renames them into the volume. They
 // are on the disk before the volume is touched, so a full disk changes nothing. After a crash among the renames, the
 // task's next start makes the remaining ones.
-func (v opened) update(ctx context.Context, staging, version string, packed []byte) error {
-	own, err := filetree.ManifestOf(packed, version)
-	if err != nil {
-		return fmt.Errorf("read the service's secrets: %w; deploy the service again with 'skep stack deploy'", err)
-	}
-	base, err := v.base(ctx)
-	if err != nil {
-		return err
-	}
-	next, inherited, err := v.withInherited(ctx, own, version)
-	if err != nil {
-		return err
-	}
-	expected := filetree.Merge(base, next, newView(v.Root))
-	own.LeftOut = expected.LeftOut
-	own.Spared = expected.Spared
-	if err = v.keepManifest(own); err != nil || len(expected.Conflicts) > 0 {
+func (v opened) update(staging string, p *plan) error {
+	if err := v.keepEncoded(p.version, p.manifest); err != nil || len(p.expected.Conflicts) > 0 {
 		return err
 	}
 	defer os.RemoveAll(staging)
 	tree := filepath.Join(staging, filetree.Top)
-	if err = stage(staging, own, packed); err != nil {
+	if err := stage(staging, p); err != nil {
 		return err
 	}
-	_ = v.keepInherited(expected.Unversioned) // without them a rollback leaves that directory alone, and says so
-	if err = errors.Join(linkFiles(v.inheritedDir(version), tree, inherited), v.sync(unix.Syncfs)); err != nil {
+	_ = v.keepInherited(p.expected.Unversioned) // without them a rollback leaves that directory alone, and says so
+	if err := errors.Join(linkFiles(v.inheritedDir(p.version), tree, p.inherited), v.sync(unix.Syncfs)); err != nil {
 		return err
 	}
-	v.markUnmarked(base)
+	for _, name := range p.unmarked {
+		if marksOf(v.Root, name).Sent == "" {
+			markSent(v.Root, name, p.base.Sums[name], false)
+		}
+	}
 	// Merge again: a running task may have written to the volume while we unpacked and synced.
-	change := filetree.Merge(base, next, newView(v.Root))
-	if len(change.Conflicts) > 0 {
+	change := filetree.Merge(p.base, p.next, newView(v.Root))
+	switch {
+	case len(change.Conflicts) > 0:
 		return nil
+	case slices.ContainsFunc(change.Place, p.lacks):
+		p.stageAll() // it then lacks nothing, so this happens only once
+		return v.update(staging, p)
 	}
+	return v.commit(tree, p, change)
+}
+
+// commit makes a change with the files in tree, and records the new version.
+func (v opened) commit(tree string, p *plan, change filetree.Change) error {
 	root, err := os.OpenRoot(v.dir)
 	if err != nil {
 		return err
 	}
 	defer root.Close()
-	u := update{root: root, tree: tree, first: packed != nil && v.isNew(), ignored: next.Ignore.Matcher()}
+	u := update{root: root, tree: tree, first: p.packed != nil && v.isNew(), ignored: p.next.Ignore.Matcher()}
 	if err = u.apply(change); err != nil {
 		return err
 	}
@@ -115,12 +125,12 @@ func (v opened) update(ctx context.Context, staging, version string, packed []by
 		v.noteOwners()
 	}
 	for _, name := range change.Adopt {
-		markSent(v.Root, name, cmp.Or(base.Sums[name], next.Sums[name]), true)
+		markSent(v.Root, name, cmp.Or(p.base.Sums[name], p.next.Sums[name]), true)
 	}
 	if err = v.sync(unix.Syncfs); err != nil {
 		return err
 	}
-	return v.noteGiven(version, time.Now())
+	return v.noteGiven(p.version, time.Now())
 }
 
 // isNew reports whether the volume has never had files.
@@ -131,25 +141,14 @@ func (v opened) isNew() bool {
 	return v.given().Since.IsZero()
 }
 
-// markUnmarked records on the files of the last version that they were sent, where a task has replaced the file or an
-// earlier release of Skep has sent it. Ignored files are passed over, because they may have been left out.
-func (v opened) markUnmarked(base filetree.Manifest) {
-	ignored := base.Ignore.Matcher()
-	for name, sum := range base.Sums {
-		if marksOf(v.Root, name).Sent == "" && !ignored(name, false) {
-			markSent(v.Root, name, sum, false)
-		}
-	}
-}
-
-// stage unpacks a version, and marks its files as sent.
-func stage(staging string, m filetree.Manifest, packed []byte) error {
+// stage unpacks the excerpt of a plan, and marks its files as sent.
+func stage(staging string, p *plan) error {
 	err := errors.Join(os.RemoveAll(staging), os.Mkdir(staging, 0o700))
 	tree := filepath.Join(staging, filetree.Top)
-	if err == nil && packed == nil {
+	if err == nil && p.packed == nil {
 		err = os.Mkdir(tree, 0o700)
 	} else if err == nil {
-		err = filetree.Unpack(staging, packed, &filetree.Usage{})
+		err = filetree.Unpack(staging, p.excerpt, &filetree.Usage{})
 	}
 	if err != nil {
 		return err
@@ -159,7 +158,7 @@ func stage(staging string, m filetree.Manifest, packed []byte) error {
 		return err
 	}
 	defer root.Close()
-	for name, sum := range m.Sums {
+	for name, sum := range p.staged {
 		markSent(root, name, sum, false)
 	}
 	return nil
@@ -168,7 +167,7 @@ func stage(staging string, m filetree.Manifest, packed []byte) error {
 // update moves the files of a staged tree into a volume.
 type update struct {
 	root *os.Root // the volume
-	tree string   // the directory with the new version
+	tree string   // has the edited files of the new version, and all its directories
 	// first is set if the volume has never had files. It then takes the owners of the tree, as from a fill.
 	first   bool
 	ignored filetree.Matcher

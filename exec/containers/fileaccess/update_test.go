@@ -107,6 +107,11 @@ func (s site) must(errs ...error) {
 func (s site) update(to, want folder) {
 	s.t.Helper()
 	s.must(s.files.Update(s.t.Context(), volumes.Grant{Name: "data"}, to.version(), to.packed(s.t)))
+	s.has(want)
+}
+
+func (s site) has(want folder) {
+	s.t.Helper()
 	if got := read(s.t, s.dir); !maps.Equal(got, want) {
 		s.t.Fatalf("got %v, want %v", got, want)
 	}
@@ -135,7 +140,13 @@ func (f folder) with(changes folder) folder {
 }
 
 func TestRule6_EditsArriveTogetherOrNotAtAll(t *testing.T) {
-	one := folder{"index": "1", "a/old": "1", "same": "1", "app.db": "1", "vendor/lib": "1"}
+	t.Run("unprepared", func(t *testing.T) { editsArriveTogether(t, false) })
+	t.Run("prepared before the task writes", func(t *testing.T) { editsArriveTogether(t, true) })
+}
+
+func editsArriveTogether(t *testing.T, prepared bool) {
+	t.Helper()
+	one := folder{"index": "1", "a/old": "1", "same": "1", "app.db": "1", "vendor/lib": "1"}.with(unedited())
 	code := folder{"index": "2", "a/old": gone, "a": "a file now", "b/new": "2"}
 	for name, tt := range map[string]struct {
 		// task is what tasks write. The user makes the edits of code, more and leftOut.
@@ -158,12 +169,20 @@ func TestRule6_EditsArriveTogetherOrNotAtAll(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			s, two := newSite(t, one), one.with(code).with(tt.more).with(tt.leftOut)
+			finish := s.prepare(two)
 			s.write(tt.task)
+			if prepared {
+				s.must(finish(t.Context()))
+			}
 			want := one.with(tt.task)
 			if tt.conflict == "" {
 				want = want.with(code).with(tt.more)
 			}
-			s.update(two, want)
+			if prepared {
+				s.has(want)
+			} else {
+				s.update(two, want)
+			}
 			state, err := s.files.Compare(t.Context(), "data", filetree.Question{Version: two.version(), Merge: true})
 			if got := cmp.Or(state.Change, &filetree.Change{}).Conflicts; err != nil || strings.Join(got, " ") != tt.conflict {
 				t.Errorf("the conflicts are %v, %v", got, err)

@@ -1,0 +1,75 @@
+package fileaccess_test
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"syscall"
+	"testing"
+
+	"skep/exec/volumes"
+)
+
+// unedited returns so many files that an update unpacks only the edited ones.
+func unedited() folder {
+	f := folder{}
+	for i := range 10 {
+		f[fmt.Sprint("lib/", i)] = "1"
+	}
+	return f
+}
+
+func (s site) prepare(to folder) func(context.Context) error {
+	return s.files.Prepare(s.t.Context(), volumes.Grant{Name: "data"}, to.version(), to.packed(s.t))
+}
+
+func TestPrepare_ChangesNothingAndLeavesOnlyTheEditsToUnpack(t *testing.T) {
+	one := unedited().with(folder{"index": "1"})
+	s, two := newSite(t, one), one.with(folder{"index": "2", "new/page": "2"})
+	packed := two.packed(t)
+	finish := s.files.Prepare(t.Context(), volumes.Grant{Name: "data"}, two.version(), packed)
+	s.has(one)
+	clear(packed) // the rest must not need the whole archive
+	s.must(finish(t.Context()))
+	s.has(two)
+	if n, err := syscall.Getxattr(filepath.Join(s.dir, "index"), "user.skep.sent", nil); n <= 0 {
+		t.Errorf("the edited file is not marked as sent: %v", err)
+	}
+}
+
+func TestPrepare_GivesWayToWhatHappensBeforeTheStart(t *testing.T) {
+	one := unedited().with(folder{"index": "1", "other": "1"})
+	two, three := one.with(folder{"index": "2"}), one.with(folder{"other": "3"})
+	for name, tt := range map[string]struct {
+		before  folder
+		between func(site)
+	}{
+		"another version":         {between: func(s site) { s.update(three, three) }},
+		"the same version":        {between: func(s site) { s.update(two, two) }},
+		"the manifests are lost":  {between: func(s site) { s.must(os.RemoveAll(s.files.Volumes.Staging("data"))) }},
+		"a conflict ends":         {before: folder{"index": "x"}, between: func(s site) { s.write(folder{"index": "1"}) }},
+		"a task takes back its 2": {before: folder{"index": "2"}, between: func(s site) { s.write(folder{"index": "1"}) }},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newSite(t, one)
+			s.write(tt.before)
+			finish := s.prepare(two)
+			tt.between(s)
+			s.must(finish(t.Context()))
+			s.has(two)
+			s.update(one, one)
+		})
+	}
+}
+
+func TestUpdate_FollowsWritesWhileItUnpacks(t *testing.T) {
+	one := unedited().with(folder{"index": "1", "other": "1"})
+	two := one.with(folder{"index": "2", "other": "2"})
+	for text, want := range map[string]folder{"1": two, "x": one.with(folder{"index": "x"})} {
+		s := newSite(t, one)
+		s.write(folder{"index": "2"}) // so it is not among the edits at first
+		s.must(s.files.UpdateDuring(t.Context(), "data", two.version(), two.packed(t), func() { s.write(folder{"index": text}) }))
+		s.has(want)
+	}
+}
