@@ -326,6 +326,12 @@ const (
 	//
 	// It is on the same part as [FilesSum].
 	FilesAsked = "skep.files.asked"
+	// FilesSize is the compressed size of those files in bytes, if they take several secrets.
+	// On: a secret
+	// Set by: `skep stack deploy`
+	//
+	// It is on the last part.
+	FilesSize = "skep.files.size"
 	// AdminOnly marks a secret or config that only an admin may use or change.
 	// Set by: Skep
 	// See: docs/security.md

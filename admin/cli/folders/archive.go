@@ -167,36 +167,58 @@ func (a archive) addMissing(seen map[string]bool, visit func(*tar.Header, string
 	return nil
 }
 
-// write writes the archive as a tar.
-func (a archive) write(to io.Writer) error {
-	w := tar.NewWriter(to)
-	writeHeader := func(h *tar.Header) error {
+// each calls visit with each entry, and with its content or, for a link, its target.
+func (a archive) each(visit func(h *tar.Header, content io.Reader) error) error {
+	withRules := func(h *tar.Header) *tar.Header {
 		if a.ignore != nil && h.Name == filetree.Top {
 			rules, _ := json.Marshal(a.ignore) //nolint:errchkjson // texts cannot fail
 			h.PAXRecords = map[string]string{filetree.IgnoreRecord: string(rules)}
 		}
-		return w.WriteHeader(h)
+		return h
 	}
 	if a.belowTop {
-		if err := writeHeader(&tar.Header{Name: path.Dir(a.top), Typeflag: tar.TypeDir, Mode: 0o755}); err != nil {
+		if err := visit(withRules(&tar.Header{Name: path.Dir(a.top), Typeflag: tar.TypeDir, Mode: 0o755}), strings.NewReader("")); err != nil {
 			return err
 		}
 	}
-	err := a.walk(func(h *tar.Header, file string) error {
-		if err := writeHeader(h); err != nil || file == "" {
-			return err
+	return a.walk(func(h *tar.Header, file string) error {
+		if file == "" {
+			return visit(withRules(h), strings.NewReader(h.Linkname))
 		}
-		f, err := os.Open(file)
+		f, err := openFile(file)
 		if err != nil {
 			return err
 		}
 		defer f.Close()
-		if _, err = io.CopyN(w, f, h.Size); errors.Is(err, io.EOF) {
-			return fmt.Errorf("%s has changed while it was read: stop the program that writes it", file)
+		content := &io.LimitedReader{R: f, N: h.Size}
+		if err = visit(withRules(h), content); err == nil && content.N > 0 {
+			return errChanged(file)
 		}
 		return err
 	})
-	if err != nil {
+}
+
+// openFile opens a regular file. Without the flag, Go takes four more system calls to find that it cannot poll the file.
+func openFile(name string) (*os.File, error) {
+	return os.OpenFile(name, os.O_RDONLY|syscall.O_NONBLOCK, 0)
+}
+
+func errChanged(name string) error {
+	return fmt.Errorf("%s has changed while it was read: stop the program that writes it", name)
+}
+
+// writeEntry adds an entry of [archive.each] to a tar.
+func writeEntry(w *tar.Writer, h *tar.Header, content io.Reader) error {
+	if err := w.WriteHeader(h); err != nil || h.Size == 0 {
+		return err
+	}
+	return filetree.Copy(w, content)
+}
+
+// write writes the archive as a tar.
+func (a archive) write(to io.Writer) error {
+	w := tar.NewWriter(to)
+	if err := a.each(func(h *tar.Header, content io.Reader) error { return writeEntry(w, h, content) }); err != nil {
 		return err
 	}
 	return w.Close()

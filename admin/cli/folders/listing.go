@@ -3,7 +3,6 @@ package folders
 import (
 	"archive/tar"
 	"io/fs"
-	"os"
 	"path"
 	"strings"
 	"time"
@@ -77,7 +76,7 @@ func (f localFile) sum() (string, error) {
 	case f.onDisk == "":
 		return filetree.Sum(f.mode, strings.NewReader(f.link))
 	}
-	content, err := os.Open(f.onDisk)
+	content, err := openFile(f.onDisk)
 	if err != nil {
 		return "", err
 	}

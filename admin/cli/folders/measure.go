@@ -4,7 +4,6 @@ import (
 	"archive/tar"
 	"cmp"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 
@@ -36,7 +35,7 @@ func (a archive) measure() (t totals, _ error) {
 			return nil
 		}
 		t.add(totals{bytes: h.Size, files: 1, largest: []sizedFile{{file, h.Size}}})
-		f, err := os.Open(file)
+		f, err := openFile(file)
 		if err != nil {
 			return err
 		}

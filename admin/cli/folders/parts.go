@@ -1,12 +1,11 @@
 package folders
 
 import (
-	"bytes"
-	"compress/gzip"
+	"cmp"
 	"context"
-	"errors"
 	"maps"
 	"slices"
+	"strconv"
 
 	"github.com/containerd/errdefs"
 	"github.com/docker/cli/cli/compose/types"
@@ -16,6 +15,7 @@ import (
 	"skep/admin/api"
 	"skep/admin/mounts"
 	"skep/exec/filetree"
+	"skep/store/labelspec"
 )
 
 // Local files reach the nodes inside secrets, which the swarm already stores and sends to the tasks that need them.
@@ -42,27 +42,39 @@ func newParts(s *mounts.Swarm) parts {
 	}
 }
 
-// pack compresses an archive, and returns the names of its parts.
-func (p parts) pack(a archive) (names []string, _ error) {
-	var packed bytes.Buffer
-	w := gzip.NewWriter(&packed)
-	if err := errors.Join(a.write(w), w.Close()); err != nil {
-		return nil, err
-	}
-	for data := range slices.Chunk(packed.Bytes(), filetree.PartSize) {
+// pack compresses an archive, and returns the names of its parts and the version of its files.
+func (p parts) pack(a archive) (names []string, version string, _ error) {
+	all, version, err := a.pack()
+	for _, data := range all {
 		name := api.PartName(p.stack, data)
 		p.packed[name] = data
 		names = append(names, name)
 	}
-	return names, nil
+	return names, version, err
 }
 
-// size returns the compressed size of a tree. If it was not packed here, its last part counts as empty.
-func (p parts) size(names []string) int {
+// size returns the compressed size of a tree. If nothing records that, its parts are full, and the last counts as empty.
+func (p parts) size(names []string) (size int) {
 	if len(names) == 0 {
 		return 0
 	}
-	return (len(names)-1)*filetree.PartSize + len(p.packed[names[len(names)-1]])
+	if last := names[len(names)-1]; p.packed[last] == nil {
+		recorded, _ := strconv.Atoi(p.existing[last].Spec.Labels[labelspec.FilesSize]) // 0 without the label
+		return cmp.Or(recorded, (len(names)-1)*filetree.PartSize)
+	}
+	for _, name := range names {
+		size += len(p.packed[name])
+	}
+	return size
+}
+
+// label adds a label to the last part of a tree.
+func (p parts) label(names []string, key, value string) {
+	last := names[len(names)-1]
+	if p.labels[last] == nil {
+		p.labels[last] = map[string]string{}
+	}
+	p.labels[last][key] = value
 }
 
 // fits reports whether a service has room for another tree.
@@ -73,6 +85,9 @@ func (p parts) fits(s *types.ServiceConfig, names []string) bool {
 // give notes that a service gets a tree.
 func (p parts) give(s *types.ServiceConfig, names []string) {
 	p.load[s] += p.size(names)
+	if len(names) > 1 && p.packed[names[len(names)-1]] != nil {
+		p.label(names, labelspec.FilesSize, strconv.Itoa(p.size(names)))
+	}
 	for _, name := range names {
 		if _, exists := p.existing[name]; !exists && p.packed[name] != nil {
 			p.unsent[name] = p.packed[name]

@@ -86,7 +86,7 @@ func (t treePacker) pack(m *mounts.Path) error {
 	case t.bySource[m.Source] != nil:
 		m.Parts = t.bySource[m.Source]
 	default:
-		if m.Parts, err = t.parts.pack(sent); err != nil {
+		if m.Parts, _, err = t.parts.pack(sent); err != nil {
 			return err
 		}
 		t.bySource[m.Source] = m.Parts
@@ -126,8 +126,9 @@ func (t treePacker) differsOnlyByUmask(asHere archive, sum string) bool {
 // label notes the labels for the last part of a mount.
 func (t treePacker) label(m *mounts.Path, sum string) {
 	last := m.Parts[len(m.Parts)-1]
-	if t.parts.labels[last] == nil {
-		t.parts.labels[last] = map[string]string{labelspec.FilesSum: sum, labelspec.FilesAsked: "true"}
+	if t.parts.labels[last][labelspec.FilesSum] == "" {
+		t.parts.label(m.Parts, labelspec.FilesSum, sum)
+		t.parts.label(m.Parts, labelspec.FilesAsked, "true")
 	}
 	if !m.Asked() {
 		delete(t.parts.labels[last], labelspec.FilesAsked)

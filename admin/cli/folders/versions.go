@@ -2,7 +2,6 @@ package folders
 
 import (
 	"context"
-	"fmt"
 	"path"
 	"slices"
 
@@ -219,14 +218,9 @@ func (v *volume) pack(p parts) ([]string, error) {
 	a.ignore = v.gitFacts()
 	a.timeless = true
 	a.belowTop = v.File
-	names, err := p.pack(a)
-	if err != nil {
-		return nil, err
-	}
-	// A node refuses files that do not match their version, so check that none has changed since they were hashed.
-	again, err := v.travelling.list()
-	if err == nil && again.version != v.here.version {
-		err = fmt.Errorf("%s has changed while it was read: stop the program that writes it", v.Source)
+	names, version, err := p.pack(a)
+	if err == nil && version != v.here.version { // a node refuses files that do not match their version
+		err = errChanged(v.Source)
 	}
 	return names, err
 }

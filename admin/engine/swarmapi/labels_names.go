@@ -35,7 +35,7 @@ func known() map[string]place {
 		labelspec.Former: bySkep, labelspec.SharedWith: onService, labelspec.Versions: onContainer, labelspec.JobInputs: onContainer,
 		labelspec.FilesSum: onPayload, labelspec.FilesAsked: onPayload, labelspec.FailedDisk: bySkep, labelspec.FailedVolumes: bySkep,
 		labelspec.LowDisk: bySkep, labelspec.MachineKey: bySkep, labelspec.IPv6Only: bySkep, labelspec.Unreached: bySkep,
-		labelspec.UnlockKeys: bySkep, labelspec.HandsOn: bySkep,
+		labelspec.UnlockKeys: bySkep, labelspec.HandsOn: bySkep, labelspec.FilesSize: onPayload,
 	}
 	for _, label := range []string{
 		labelspec.PublishAddress, labelspec.PublicPorts, labelspec.Anywhere, labelspec.Shared, labelspec.Health, labelspec.Compose,
