@@ -72,6 +72,8 @@ type Builder struct {
 	cfg     Config
 	cache   *cache
 	results results
+	// fingerprints are those of the directories in clients' folders.
+	fingerprints fingerprints
 	// running has when each running build began, by its job.
 	running sync.Map
 }

@@ -9,6 +9,7 @@ import (
 	"path"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/moby/buildkit/frontend/dockerfile/instructions"
 	"github.com/opencontainers/go-digest"
@@ -106,14 +107,16 @@ func (s *stage) transfer(ctx context.Context, line string, t transfer) error {
 	if err != nil {
 		return err
 	}
-	hasHardLinks := false
-	keyed, err := s.lineFor(t.fromContext, func(asChecked func(source) source) (string, error) {
-		watched := make([]source, len(sources))
-		for i, src := range sources {
-			watched[i] = asChecked(src).edited(func(h *tar.Header) { hasHardLinks = hasHardLinks || h.Typeflag == tar.TypeLink })
+	var found fingerprinted
+	keyed, err := s.lineFor(t.fromContext, func(asChecked func(source) source) (_ string, err error) {
+		read := func() (fingerprinted, error) { return readSources(sources, asChecked) }
+		// The build of a deploy takes the fingerprints of the same files with several umasks.
+		if isFetched := t.fromContext && s.context.fetch.Folder != ""; isFetched && s.req.Deploy.ID == "" {
+			found, err = s.fingerprints.of(sources, time.Now, read)
+		} else {
+			found, err = read()
 		}
-		sum, err := fingerprint(watched...)
-		return line + sum, err
+		return line + found.sum, err
 	})
 	if err != nil {
 		return err
@@ -122,7 +125,7 @@ func (s *stage) transfer(ctx context.Context, line string, t transfer) error {
 	return s.changeOverlay(ctx, keyed, func(overlay *rootfs.Overlay) (err error) {
 		root := overlay.Merged
 		o := s.writing(rootfs.WriteOptions{Owner: s.lookupOwner(root, t.chown), KeepKinds: true, Top: t.chmod != ""})
-		if len(sources) == 1 && sources[0].whole != nil && !hasHardLinks {
+		if len(sources) == 1 && sources[0].whole != nil && !found.hasHardLinks {
 			overlay.Added, err = placeDirectly(ctx, root, sources[0].whole, dest, o, chmod)
 		} else {
 			err = s.placeEach(root, t, sources, o, chmod)
@@ -133,6 +136,15 @@ func (s *stage) transfer(ctx context.Context, line string, t transfer) error {
 		}
 		return err
 	})
+}
+
+func readSources(sources []source, asChecked func(source) source) (f fingerprinted, err error) {
+	watched := make([]source, len(sources))
+	for i, src := range sources {
+		watched[i] = asChecked(src).edited(func(h *tar.Header) { f.hasHardLinks = f.hasHardLinks || h.Typeflag == tar.TypeLink })
+	}
+	f.sum, err = fingerprint(watched...)
+	return f, err
 }
 
 // placeEach copies the sources one after another.
