@@ -2,6 +2,7 @@ package main
 
 func ofDeploys() []metric {
 	const peer, peerValue = "`docker compose up -d --build` on one machine", "Deploy/compose s-edit"
+	const rsync = "`rsync -a` and `docker restart`"
 	return []metric{
 		{
 			name: "an edited line is served by three nodes", method: "`skep stack deploy` builds the image and updates a service of one replica; median of five",
@@ -15,6 +16,19 @@ func ofDeploys() []metric {
 		{
 			name: "a deploy that changes nothing", method: "20 services with a volume each; median of five",
 			value: "Deploy/unchanged s-deploy", unit: "s", figure: atMost(1),
+		},
+		{
+			name: "an edit in a writable directory", method: "one of 20,000 files, until a new task has it; median of three",
+			value: "FolderEdit/volume s-skep", unit: "s", peer: rsync, peerValue: "FolderEdit/volume s-rsync", ratio: atMost(2), why: whyFolder,
+		},
+		{name: "of this, no task runs", method: "from the end of one container to the start of the next", value: "FolderEdit/volume s-stopped", unit: "s", figure: atMost(0.3), why: whyFolderGap},
+		{
+			name: "an edit in a read-only directory", method: "the same with `:ro`",
+			value: "FolderEdit/files s-skep", unit: "s", peer: rsync, peerValue: "FolderEdit/files s-rsync", ratio: atMost(2), why: whyFolder,
+		},
+		{
+			name: "a cached build by buildx", method: "20,000 unchanged files, which one `COPY` takes; median of seven",
+			value: "CachedBuild s-skep", unit: "s", peer: "dockerd 26.1", peerValue: "CachedBuild s-dockerd", ratio: atMost(1), why: whyCachedBuild,
 		},
 	}
 }

@@ -9,7 +9,11 @@ const (
 	whyPull = "In a profile by `perf`, containerd's unpacker took 60 % of the node's processor time, mostly in system calls for each file, and decompression with hashing 31 % beside it. " +
 		"Skep then waits until the layer is on the disk. Timed alone, `tar -xz` and `sync` of the same files take 0.8 of Skep's time, and 0.33 of dockerd's."
 	whyRebuild = "The node reads all files twice, for the cache key and for the new layer, and creates them all again, because the layer is new. The first pass cannot overlap with the others."
-	whyNginx   = "In a profile by `perf`, system calls took 40 % of the proxy's processor time, and the rest was spread over net/http's server, TLS and the scheduler. " +
+	whyFolder  = "rsync compares sizes and times. Skep reads every file on the client, and all of the archive on the node, so that no edit is missed. " +
+		"Read-only files are also unpacked for each task."
+	whyFolderGap   = "The node compares the lists of files twice more after the old task has ended, and twice waits until the file system has written everything."
+	whyCachedBuild = "Both engines get the list of files from buildx, and compare it with their copy by the same library. Skep then looks at each file's times twice more, and reads none."
+	whyNginx       = "In a profile by `perf`, system calls took 40 % of the proxy's processor time, and the rest was spread over net/http's server, TLS and the scheduler. " +
 		"Garbage collection took under 2 %. Coming closer would take an HTTP server of our own."
 	whyFollower = "A follower asks the leader twice for a write, once to read and once to commit, and then waits to hear of the commit. " +
 		"The rows of a read show what one such request costs, over HTTP/2 and TLS. Here all three managers share the same cores."

@@ -49,16 +49,21 @@ func BenchmarkBuild(b *testing.B) {
 
 // BenchmarkRebuild is buildx after a change to one of 10,000 files, on a node and on dockerd in turns.
 func BenchmarkRebuild(b *testing.B) {
+	timeBuildx(b, 10000, func(p project) { p.write("0/0", time.Now().String()) })
+}
+
+// BenchmarkCachedBuild is the same for 20,000 files, of which none has changed.
+func BenchmarkCachedBuild(b *testing.B) { timeBuildx(b, 20000, func(project) {}) }
+
+func timeBuildx(b *testing.B, files int, edit func(project)) {
+	b.Helper()
 	s := nodetest.NewSwarm(b, nodeBinary(b), "")
 	engines := map[string]*nodetest.Node{"skep": s.Add(b, "skep", ""), "dockerd": s.Add(b, "dockerd", "")}
 	engines["skep"].Start(b)
 	engines["dockerd"].StartDockerd(b)
 	p := project{b: b, dir: b.TempDir()}
 	p.write("Dockerfile", "FROM busybox\nCOPY . /app\n")
-	for i := range 10000 {
-		noError(b, os.MkdirAll(filepath.Join(p.dir, fmt.Sprint(i/100)), 0o700))
-		p.write(fmt.Sprint(i/100, "/", i), strings.Repeat(fmt.Sprintln("line of the file", i), 100))
-	}
+	p.writeMany(".", files)
 	took := map[string][]time.Duration{}
 	// An engine recognises a context by an ID in the client's configuration. A new client would send all files again.
 	clients := map[string]*nodetest.CLI{}
@@ -74,7 +79,7 @@ func BenchmarkRebuild(b *testing.B) {
 		build(name)
 	}
 	for b.Loop() {
-		p.write("0/0", time.Now().String())
+		edit(p)
 		build("skep")
 		build("dockerd")
 	}
