@@ -73,6 +73,27 @@ func marksOf(root *rootfs.Root, name string) filetree.Found {
 	return filetree.Found{Sent: fields[1], Adopted: fields[2] == "true", Imported: err == nil}
 }
 
+// unmarked returns those of some paths that have no sentAttr of their own. Unlike [marksOf], it opens no file.
+func unmarked(root *rootfs.Root, names iter.Seq[string]) (found []string) {
+	byDir := map[string][]string{}
+	for name := range names {
+		byDir[path.Dir(name)] = append(byDir[path.Dir(name)], name)
+	}
+	value := make([]byte, 128)
+	for dir, inDir := range byDir {
+		_ = root.WithDir(dir, func(at string) error { // a directory that a task has removed has nothing to mark
+			for _, name := range inDir {
+				n, _ := unix.Lgetxattr(at+"/"+path.Base(name), sentAttr, value) // n is negative after an error
+				if !strings.HasPrefix(string(value[:max(n, 0)]), pathTag(name)+" ") {
+					found = append(found, name)
+				}
+			}
+			return nil
+		})
+	}
+	return found
+}
+
 // openRegular opens a regular file. It returns nil for anything else.
 func openRegular(root *rootfs.Root, name string) *os.File {
 	if info, err := root.Lstat(name); err != nil || !info.Mode().IsRegular() {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"maps"
 	"os"
 	"reflect"
 	"slices"
@@ -77,11 +78,7 @@ func (v opened) plan(ctx context.Context, version string, packed []byte) (_ *pla
 		return p, nil
 	}
 	ignored := p.base.Ignore.Matcher()
-	for name := range p.base.Sums {
-		if marksOf(v.Root, name).Sent == "" && !ignored(name, false) {
-			p.unmarked = append(p.unmarked, name)
-		}
-	}
+	p.unmarked = slices.DeleteFunc(unmarked(v.Root, maps.Keys(p.base.Sums)), func(name string) bool { return ignored(name, false) })
 	if err = p.stageEdits(); err != nil {
 		return nil, err
 	}

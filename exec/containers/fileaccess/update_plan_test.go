@@ -73,3 +73,15 @@ func TestUpdate_FollowsWritesWhileItUnpacks(t *testing.T) {
 		s.has(want)
 	}
 }
+
+func TestUpdate_MarksTheFilesThatATaskHasReplaced(t *testing.T) {
+	one := unedited().with(folder{"index": "1"})
+	s, two := newSite(t, one), one.with(folder{"index": "2"})
+	s.must(os.Rename(s.dir+"/lib/1", s.dir+"/lib/2")) // it takes the mark of another path along
+	s.write(folder{"lib/1": "1"})
+	s.update(two, two)
+	s.must(os.RemoveAll(s.files.Volumes.Staging("data"))) // now only the marks tell what was sent
+	s.write(folder{"log": "x"})
+	three := two.with(folder{"lib/1": "3", "lib/2": "3"})
+	s.update(three, three.with(folder{"log": "x"}))
+}
