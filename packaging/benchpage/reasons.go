@@ -12,7 +12,7 @@ const (
 	whyFolder  = "rsync compares sizes and times. Skep reads every file on the client, and all of the archive on the node, so that no edit is missed. " +
 		"Read-only files are also unpacked for each task."
 	whyFolderGap   = "The node compares the lists of files twice more after the old task has ended, and twice waits until the file system has written everything."
-	whyCachedBuild = "Both engines get the list of files from buildx, and compare it with their copy by the same library. Skep then looks at each file's times twice more, and reads none."
+	whyCachedBuild = "The node reads no file. In a profile by `perf`, half of its processor time went to fsutil's walk of the node's copy, which opens each path element by element so that no link leads out of it. Three further walks, for fixed times, the cache key and the size, took 5 % each."
 	whyNginx       = "In a profile by `perf`, system calls took 40 % of the proxy's processor time, and the rest was spread over net/http's server, TLS and the scheduler. " +
 		"Garbage collection took under 2 %. Coming closer would take an HTTP server of our own."
 	whyFollower = "A follower asks the leader twice for a write, once to read and once to commit, and then waits to hear of the commit. " +
