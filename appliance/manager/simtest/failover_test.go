@@ -122,6 +122,9 @@ func (s *swarmed) failsOver(name string, names ...string) {
 	spec := swarm.ServiceSpec{Mode: swarm.ServiceMode{Replicated: &swarm.ReplicatedService{Replicas: new(uint64(1))}}}
 	spec.Name, spec.TaskTemplate.ContainerSpec = name, &swarm.ContainerSpec{Image: "img"}
 	options := map[string]string{"copies": fmt.Sprint(2 + s.rng.IntN(2)), "every": "5s", "failover": "auto", "max_loss": maxLoss.String()}
+	if s.rng.IntN(2) == 0 {
+		delete(options, "every") // it is then synced whenever it changes
+	}
 	for _, v := range names {
 		spec.TaskTemplate.ContainerSpec.Mounts = append(spec.TaskTemplate.ContainerSpec.Mounts, mount.Mount{Type: mount.TypeVolume, Source: v, Target: "/" + v})
 	}

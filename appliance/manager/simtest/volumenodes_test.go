@@ -205,3 +205,8 @@ func (n volumeNodes) Stat(ctx context.Context, node, _ string) (volumerpc.PathKi
 func (volumeNodes) Clone(context.Context, string, volumerpc.CloneRequest, volumerpc.Progress) error {
 	return errdefs.ErrNotImplemented // the simulation deploys no stacks
 }
+
+// AwaitChange reports a change within seconds, because the simulated tasks write all the time.
+func (n volumeNodes) AwaitChange(ctx context.Context, node string, _ []volumerpc.Ref, _ int64) error {
+	return n.call(ctx, node, 5*time.Second, func() error { return nil })
+}
