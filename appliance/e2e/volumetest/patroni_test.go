@@ -36,6 +36,9 @@ func TestPatroni_FollowsItsPage(t *testing.T) {
 	stopLoad()
 	p.stage()
 	p.changePassword()
+	if logs := p.skep().Run("service", "logs", "--since", "10s", "store_postgres"); strings.Contains(logs, "ConnectionResetError") {
+		t.Errorf("health checks fill the log:\n%s", logs)
+	}
 	if len(p.Left()) > 0 {
 		t.Errorf("these commands of the page were not typed: %q", p.Left())
 	}
@@ -121,10 +124,11 @@ func (p *patroni) replaceMachine() {
 	postgres, etcd := p.volumeOn("store_postgres", lost.Name), p.volumeOn("store_etcd", lost.Name)
 	p.outage(func() { lost.PowerOff(p.tb) })
 	p.manager.AwaitNamed(p.tb, "volume "+postgres+" ")
-	p.Shell(p.manager, "skep node demote "+lost.Name+"; skep node rm --force "+lost.Name)
 	p.join("mgr4", "manager")
 	p.Shell(p.manager, strings.Replace(p.Take("promote --empty"), "store_postgres-2", postgres, 1))
 	p.Shell(p.manager, strings.Replace(p.Take("promote --empty"), "store_etcd-3", etcd, 1))
+	p.next("node demote", lost.Name)
+	p.next("node rm", lost.Name)
 	p.awaitWell()
 	p.db.verify(loss{})
 }
@@ -157,9 +161,9 @@ func (p *patroni) drain() {
 
 func (p *patroni) backUp() {
 	p.next("volume backup")
-	p.Shell(p.manager, "skep volume backup store_postgres-2; skep volume backup store_postgres-3")
 	p.Find(p.next("volume verify"), `(is verified)`)
-	p.Find(p.Shell(p.manager, "skep volume verify store_postgres-"+p.awaitReplicas()["Replica"]), `(is verified)`)
+	standby := "store_postgres-" + p.awaitReplicas()["Replica"]
+	p.Find(p.Shell(p.manager, "skep volume backup "+standby+"; skep volume verify "+standby), `(is verified)`)
 }
 
 // restoreOldReplica gives a standby data for which the primary no longer has the WAL.
@@ -198,20 +202,25 @@ func (p *patroni) cutAllPower() {
 	})
 }
 
-// stage starts a copy with passwords of its own.
+// stage starts a copy with passwords of its own, from backups of different ages. Only one has the fourth order.
 func (p *patroni) stage() {
+	p.db.query("INSERT INTO orders VALUES (4)")
+	p.Shell(p.manager, "skep volume backup store_postgres-"+p.awaitReplicas()["Sync Standby"])
 	p.next("mkdir staging")
 	p.loadBaseImages()
 	p.next("--from")
-	p.Find(p.next("count(*)"), `(?m)^ +(3)\s*$`)
+	p.Find(p.next("count(*)"), `(?m)^ +(4)\s*$`)
+	for _, slot := range []string{"1", "2", "3"} {
+		p.Find(p.Shell(p.manager, "skep exec staging_postgres."+slot+" psql -XAtc 'SELECT count(*) FROM orders'"), `(?m)^(4)\s*$`)
+	}
 	p.Shell(p.manager, "skep exec staging_postgres sql -c 'DELETE FROM orders'; skep stack rm staging")
-	if got := p.db.query("SELECT count(*) FROM orders"); got != "3" {
+	if got := p.db.query("SELECT count(*) FROM orders"); got != "4" {
 		p.tb.Errorf("the source has %s orders", got)
 	}
 }
 
 func (p *patroni) changePassword() {
-	p.Shell(p.manager, "openssl rand -hex 16 >db_password.txt; skep stack deploy store; skep exec store_postgres sql -c 'INSERT INTO orders VALUES (4)'")
+	p.Shell(p.manager, "openssl rand -hex 16 >db_password.txt; skep stack deploy store; skep exec store_postgres sql -c 'INSERT INTO orders VALUES (5)'")
 	out, err := p.Try(p.tb.Context(), fmt.Sprintf("PGPASSWORD='%s' %spsql -c 'SELECT 1' '%s'", dbPassword, p.db.bin, p.db.address))
 	if err == nil || !strings.Contains(out, "password authentication failed") {
 		p.tb.Errorf("with the old password: %v: %s", err, out)
