@@ -8,11 +8,13 @@ import (
 
 	"skep/exec/images"
 	"skep/exec/images/transfer"
+	"skep/store/needs"
 )
 
 // withImages returns a store with the images x:0, x:1 and so on, each with a shared layer and one of its own.
 func withImages(tb testing.TB, count int) *images.Store {
 	tb.Helper()
+	needs.Root(tb)
 	s, err := images.Open(images.Config{Dir: tb.TempDir()})
 	if err != nil {
 		tb.Fatal(err)
