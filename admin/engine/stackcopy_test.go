@@ -305,3 +305,19 @@ func TestStackCopy_StaysACopyWhenItsDataHasMovedToOtherVolumes(t *testing.T) {
 		t.Errorf("got %s", plan)
 	}
 }
+
+func TestStackCopy_RefusesTheSourcesSettingsFromAnyClient(t *testing.T) {
+	w := newCopySwarm(t, `{services: {db: {image: db, environment: {MAIL: "${MAIL}", TZ: UTC}, volumes: ["pg:/pg"], networks: [n]}},
+		volumes: {pg: {driver: skep}}, networks: {n: {external: true, name: common}}}`)
+	w.copy(api.CopyOptions{}, "")
+	w.deploy("test", w.request(api.CopyOptions{}), "")
+	w.succeed("test")
+	w.do("POST /skep/stacks/shop/copy", w.request(api.CopyOptions{From: "test"}), "use '--from shop test'")
+
+	spec := object.Copy(*w.planned("db"))
+	spec.TaskTemplate.ContainerSpec.Env = []string{"MAIL=other", "TZ=UTC"}
+	w.put(spec, "")
+	spec.TaskTemplate.ContainerSpec.Env = []string{"MAIL=real", "TZ=UTC"}
+	spec.TaskTemplate.Networks[0].Target = "common"
+	w.put(spec, "would get the same MAIL, network common: deploy it with 'skep stack deploy'")
+}

@@ -9,6 +9,7 @@ import (
 	"skep/admin/engine"
 	"skep/admin/engine/pipeline"
 	"skep/admin/engine/stackapi"
+	"skep/admin/engine/stackcopy"
 	"skep/admin/engine/stackhistory"
 	"skep/admin/engine/stackplan"
 	"skep/admin/engine/stackstate"
@@ -40,6 +41,7 @@ func (r *Releases) Extend(a *engine.API) engine.Extension {
 		Routes:     slices.Concat(plans.Routes(), r.stacks.Routes()),
 		PeerRoutes: r.stacks.PeerRoutes(),
 		Steps: []pipeline.Step{
+			stackcopy.Step(),
 			stackapi.AddedMountsStep(), stackapi.FirstReleasesStep(), stackplan.LastImageStep(), stackhistory.Step(), stackhistory.SweepStep(a.State),
 		},
 		Problems: stackstate.Problems,

@@ -93,6 +93,10 @@ func isOn(spec *swarm.ServiceSpec, name string) bool {
 	return slices.ContainsFunc(spec.TaskTemplate.Networks, func(n swarm.NetworkAttachmentConfig) bool { return n.Target == name })
 }
 
+func (d *deploy) isSourceOn(name string) bool {
+	return slices.ContainsFunc(d.theirs, func(svc *object.Service) bool { return isOn(&svc.Spec, name) })
+}
+
 func (d *deploy) leavesOutJob(spec *swarm.ServiceSpec) bool {
 	if !cron.Scheduled(spec) {
 		return false
@@ -171,8 +175,7 @@ func (d *deploy) replaceNetworks(spec *swarm.ServiceSpec) {
 	for i, attachment := range spec.TaskTemplate.Networks {
 		name := attachment.Target
 		n, exists := swarmstate.ExactlyNamed(d.state.Networks, name)
-		isUsed := slices.ContainsFunc(d.theirs, func(svc *object.Service) bool { return isOn(&svc.Spec, name) })
-		if !exists || n.Spec.Labels[api.StackLabel] == d.stack || !isUsed && !d.isOfSource(n.Spec.Labels) {
+		if !exists || n.Spec.Labels[api.StackLabel] == d.stack || !d.isSourceOn(name) && !d.isOfSource(n.Spec.Labels) {
 			continue
 		}
 		own := network.CreateRequest{

@@ -171,6 +171,11 @@ func (c *stackCopy) checkNew(ctx context.Context, pairs []*volumePair) error {
 	if c.From == c.Stack {
 		return httpapi.Invalid("a stack cannot be a copy of itself: choose a new name, or use 'skep volume restore'")
 	}
+	for v := range c.state.Volumes.All() {
+		if v.CloneOf != nil && v.CloneOf.Stack == c.Stack && v.Labels[api.StackLabel] == c.From {
+			return conflict("stack %s is a copy of stack %s, which has data: if the names are swapped, use '--from %[2]s %[1]s'", c.From, c.Stack)
+		}
+	}
 	var used, missing []string
 	isSameCopy := c.Continues
 	for v := range c.state.Volumes.All() {
