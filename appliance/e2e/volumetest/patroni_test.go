@@ -35,6 +35,8 @@ func TestPatroni_FollowsItsPage(t *testing.T) {
 	p.cutAllPower()
 	stopLoad()
 	p.stage()
+	p.goBack()
+	p.changeReplicationPassword()
 	p.changePassword()
 	if logs := p.skep().Run("service", "logs", "--since", "10s", "store_postgres"); strings.Contains(logs, "ConnectionResetError") {
 		t.Errorf("health checks fill the log:\n%s", logs)
@@ -217,6 +219,36 @@ func (p *patroni) stage() {
 	if got := p.db.query("SELECT count(*) FROM orders"); got != "4" {
 		p.tb.Errorf("the source has %s orders", got)
 	}
+}
+
+// goBack undoes a dropped table in place.
+func (p *patroni) goBack() {
+	before := p.db.query("SELECT count(*) FROM orders")
+	p.Shell(p.manager, "for n in 1 2 3; do skep volume backup store_postgres-$n; done")
+	p.db.query("DROP TABLE orders")
+	p.next("store_postgres=0")
+	p.next("volume restore")
+	p.next("etcdctl del")
+	p.next("store_postgres=3")
+	for _, slot := range p.awaitReplicas() {
+		if got := p.onReplica(slot, "SELECT count(*) FROM orders"); got != before {
+			p.tb.Errorf("replica %s has %s orders, want %s", slot, got, before)
+		}
+	}
+}
+
+// changeReplicationPassword makes replica 1 the primary, so that the update hands over to one with the old password.
+func (p *patroni) changeReplicationPassword() {
+	for attempt := 0; p.awaitReplicas()["Leader"] != "1"; attempt++ {
+		if attempt == 5 {
+			p.tb.Fatal(p.logs("store"))
+		}
+		p.skep().Run("exec", "store_postgres", "patronictl", "failover", "--force", "--candidate", "postgres-1")
+	}
+	p.db.query("ALTER ROLE replicator PASSWORD 'another'")
+	p.Save("replication_password.txt", "another\n")
+	p.Shell(p.manager, "skep stack deploy store")
+	p.awaitReplicas()
 }
 
 func (p *patroni) changePassword() {
