@@ -117,7 +117,7 @@ func (s *Store) layersOf(rec catalog.Record) (list []digest.Digest, isFinal bool
 		return nil, false, fmt.Errorf("image %s cannot be read, and no image data is removed until it can be read or is removed: %w", rec.ID(), err)
 	}
 	if err != nil {
-		return nil, false, nil
+		return nil, false, nil //nolint:nilerr // a damaged image without containers keeps no layers
 	}
 	isFinal = true
 	for _, l := range img.Content.Layers {

@@ -4,7 +4,6 @@ import (
 	"archive/tar"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"io"
 	"io/fs"
 	"os"
@@ -126,14 +125,14 @@ func (p *patroni) awaitReplicas() (slots map[string]string) {
 		}
 		return len(slots) == 3
 	}) {
-		p.tb.Fatalf("the replicas are not well:\n%s\n%s", out, p.logs("store"))
+		p.tb.Fatalf("the replicas are not well:\n%s\n%s", out, p.logs())
 	}
 	return slots
 }
 
-func (p *patroni) logs(stack string) string {
-	out, _ := p.Try(p.tb.Context(), fmt.Sprintf("skep status || true; skep stack ps --no-trunc %s; for s in db etcd postgres; do skep service logs -t --tail 60 %[1]s_$s; done", stack),
-		"DOCKER_HOST="+p.manager.Host())
+func (p *patroni) logs() string {
+	const show = "skep status || true; skep stack ps --no-trunc store; for s in db etcd postgres; do skep service logs -t --tail 60 store_$s; done"
+	out, _ := p.Try(p.tb.Context(), show, "DOCKER_HOST="+p.manager.Host())
 	return out
 }
 
@@ -162,7 +161,7 @@ func (p *patroni) outage(fault func()) time.Duration {
 	fault()
 	settled := time.Now().Add(time.Second) // responses may still have been on their way
 	if !nodetest.Eventually(func() bool { return len(p.db.times(settled)) >= 10 }) {
-		p.tb.Fatalf("nothing is committed any more:\n%s", p.logs("store"))
+		p.tb.Fatalf("nothing is committed any more:\n%s", p.logs())
 	}
 	pause := longestGap(p.db.times(began))
 	p.db.verify(loss{})

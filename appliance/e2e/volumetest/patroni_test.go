@@ -80,7 +80,9 @@ func (p *patroni) fallBehind() {
 	slot := p.awaitReplicas()["Replica"]
 	// Patroni would undo pg_wal_replay_pause().
 	replayer := p.onReplica(slot, "SELECT pid FROM pg_stat_activity WHERE backend_type = 'startup'")
-	signal := func(name string) { p.skep().Run("exec", "store_postgres."+slot, "sh", "-c", "kill -"+name+" "+replayer) }
+	signal := func(name string) {
+		p.skep().Run("exec", "store_postgres."+slot, "sh", "-c", "kill -"+name+" "+replayer)
+	}
 	signal("STOP")
 	p.db.query("CREATE TABLE ballast AS SELECT generate_series(1, 1000000)")
 	p.manager.AwaitNamed(p.tb, "postgres-"+slot+" is neither the primary nor a standby that has caught up")
@@ -140,7 +142,7 @@ func (p *patroni) awaitWell() {
 	p.tb.Helper()
 	p.awaitReplicas()
 	if problems, _ := p.manager.AwaitProblems(2*nodetest.Timeout, func(all []string) bool { return len(all) == 0 }); len(problems) > 0 {
-		p.tb.Fatalf("problems: %s\n%s", problems, p.logs("store"))
+		p.tb.Fatalf("problems: %s\n%s", problems, p.logs())
 	}
 }
 
@@ -184,7 +186,7 @@ func (p *patroni) restoreOldReplica() {
 		if !nodetest.Eventually(func() bool {
 			return strings.Contains(p.skep().Run("service", "logs", "store_postgres"), "copies its data again")
 		}) {
-			p.tb.Fatal(p.logs("store"))
+			p.tb.Fatal(p.logs())
 		}
 		p.awaitReplicas()
 	})
@@ -241,7 +243,7 @@ func (p *patroni) goBack() {
 func (p *patroni) changeReplicationPassword() {
 	for attempt := 0; p.awaitReplicas()["Leader"] != "1"; attempt++ {
 		if attempt == 5 {
-			p.tb.Fatal(p.logs("store"))
+			p.tb.Fatal(p.logs())
 		}
 		p.skep().Run("exec", "store_postgres", "patronictl", "failover", "--force", "--candidate", "postgres-1")
 	}

@@ -32,6 +32,7 @@ type recipes struct {
 
 // newRecipes deploys the shop, with a variable and a port for the test's own clients, and without a certificate.
 func newRecipes(t *testing.T) *recipes {
+	t.Helper()
 	r := &recipes{page: openPage(newRig(t))}
 	r.compose = strings.NewReplacer(
 		"  db:\n", "  db:\n    ports: [\"5432:5432\"]\n",
