@@ -35,6 +35,7 @@ func TestPatroni_FollowsItsPage(t *testing.T) {
 	p.cutAllPower()
 	stopLoad()
 	p.stage()
+	p.emptyEtcd()
 	p.goBack()
 	p.changeReplicationPassword()
 	p.changePassword()
@@ -220,6 +221,19 @@ func (p *patroni) stage() {
 	p.Shell(p.manager, "skep exec staging_postgres sql -c 'DELETE FROM orders'; skep stack rm staging")
 	if got := p.db.query("SELECT count(*) FROM orders"); got != "4" {
 		p.tb.Errorf("the source has %s orders", got)
+	}
+}
+
+// emptyEtcd empties it under the running replicas, restarts them in turn, and later all at once. Old positions must not decide then.
+func (p *patroni) emptyEtcd() {
+	p.skep().Run("exec", "store_etcd", "etcdctl", "del", "--prefix", "/")
+	p.awaitReplicas()
+	p.skep().Run("service", "update", "-q", "--force", "store_postgres")
+	before := p.db.query("CREATE TABLE later AS SELECT 1; SELECT count(*) FROM orders")
+	p.Shell(p.manager, "skep service scale store_postgres=0; skep service scale -d store_postgres=3")
+	p.awaitReplicas()
+	if got := p.db.query("SELECT count(*) FROM orders, later"); got != before {
+		p.tb.Errorf("got %s orders, want %s", got, before)
 	}
 }
 
