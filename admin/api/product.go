@@ -5,5 +5,5 @@ const (
 	ProductName = "Skep"
 	// DockerVersion is the release of Docker whose API Skep speaks. The API gives it as the
 	// server's version, because clients choose their features by that number.
-	DockerVersion = "29.8.2"
+	DockerVersion = "29.10.2"
 )

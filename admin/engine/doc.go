@@ -1,4 +1,4 @@
-// Package engine assembles the Docker Engine API, versions 1.24 to 1.56, from the
+// Package engine assembles the Docker Engine API, versions 1.24 to 1.57, from the
 // packages below it. Most of those contain the handlers for one area (hostapi, imageapi,
 // networkapi, swarmapi, volumeapi, skepapi and so on). The rest, such as httpapi and
 // swarmstate, contain code that the handlers share.

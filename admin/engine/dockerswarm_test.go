@@ -145,7 +145,7 @@ func TestDocker_DrivesTheSwarm(t *testing.T) {
 		{args: "service logs --raw --tail 1 -t web", stderr: "1970-01-01T00:00:02.000000000Z oh no\n"},
 		{args: "service logs --details --no-trunc --no-resolve web", stdout: "hello"},
 		{args: "service logs --no-task-ids web", stdout: "web.1@node1"},
-		{args: "version", stdout: "API version:      1.56 (minimum version 1.24)"},
+		{args: "version", stdout: "API version:      1.57 (minimum version 1.24)"},
 		{args: "info", stdout: "Is Manager: true"},
 		{args: "events --since 0 --until 0s --filter service=web --format {{.Type}}.{{.Action}}", stdout: "service.create\n"},
 		{args: "system events --since 0 --until 0s --filter type=secret", stdout: "secret create "},

@@ -35,10 +35,10 @@ func TestErrors_OutsideASwarmAreDockers(t *testing.T) {
 		{"POST", "/swarm/init", `{"Spec":{"Name":"mine"}}`, 400, `swarm spec must be named "default"`},
 		{"GET", "/nosuch", "", 404, "page not found"},
 		{"PUT", "/services", "", 404, "page not found"},
-		{"GET", "/v1.99/info", "", 400, "client version 1.99 is too new. Maximum supported API version is 1.56"},
-		{"GET", "/v1.57/info", "", 400, "client version 1.57 is too new. Maximum supported API version is 1.56"},
+		{"GET", "/v1.99/info", "", 400, "client version 1.99 is too new. Maximum supported API version is 1.57"},
+		{"GET", "/v1.58/info", "", 400, "client version 1.58 is too new. Maximum supported API version is 1.57"},
 		{"GET", "/v1.23/info", "", 400, "client version 1.23 is too old. Minimum supported API version is 1.24, please upgrade your client to a newer version"},
-		{"GET", "/v2.0/info", "", 400, "client version 2.0 is too new. Maximum supported API version is 1.56"},
+		{"GET", "/v2.0/info", "", 400, "client version 2.0 is too new. Maximum supported API version is 1.57"},
 		{"GET", "/vx/info", "", 404, "page not found"},
 		{"GET", "/v1.44", "", 404, "page not found"},
 	}
@@ -50,7 +50,7 @@ func TestErrors_OutsideASwarmAreDockers(t *testing.T) {
 		if got := header.Get("Content-Type"); got != "application/json" {
 			t.Errorf("%s %s: content type %q", tt.method, tt.path, got)
 		}
-		if got := header.Get("Api-Version"); got != "1.56" {
+		if got := header.Get("Api-Version"); got != "1.57" {
 			t.Errorf("%s %s: Api-Version %q", tt.method, tt.path, got)
 		}
 	}

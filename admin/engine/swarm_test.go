@@ -87,7 +87,7 @@ func TestSystem_AnswersAsClientsExpect(t *testing.T) {
 	m.images.digests["nginx:latest"] = digest.FromString("nginx")
 	_, header, body := m.call(t, "GET", "/_ping", "")
 	for key, want := range map[string]string{
-		"Api-Version": "1.56", "Ostype": "linux", "Docker-Experimental": "false", "Builder-Version": "1", "Swarm": "inactive",
+		"Api-Version": "1.57", "Ostype": "linux", "Docker-Experimental": "false", "Builder-Version": "1", "Swarm": "inactive",
 		"Cache-Control": "no-cache, no-store, must-revalidate", "Pragma": "no-cache", "Content-Type": "text/plain; charset=utf-8",
 		"Server": "Skep/0.1 (linux)",
 	} {
@@ -106,7 +106,7 @@ func TestSystem_AnswersAsClientsExpect(t *testing.T) {
 	}
 	c := m.client(t)
 	v, err := c.ServerVersion(t.Context(), client.ServerVersionOptions{})
-	if err != nil || v.APIVersion != "1.56" || v.MinAPIVersion != "1.24" || v.Version != v.Components[0].Version ||
+	if err != nil || v.APIVersion != "1.57" || v.MinAPIVersion != "1.24" || v.Version != v.Components[0].Version ||
 		!regexp.MustCompile(`^\d\d\.\d+\.\d+$`).MatchString(v.Version) || v.Components[1].Name != "Skep" || v.Platform.Name != "Skep "+v.Components[1].Version {
 		t.Errorf("version %+v, %v", v, err)
 	}

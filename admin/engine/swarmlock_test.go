@@ -195,7 +195,7 @@ func TestLocked_ServesFiveRoutes(t *testing.T) {
 	if w := n.do(admin.Viewer, "GET", "/v1.44/info", ""); w.Code != http.StatusOK || !strings.Contains(w.Body.String(), `"LocalNodeState":"locked"`) {
 		t.Errorf("info: got %d %s", w.Code, w.Body)
 	}
-	if w := n.do(admin.Viewer, "GET", "/version", ""); w.Code != http.StatusOK || !strings.Contains(w.Body.String(), `"ApiVersion":"1.56"`) {
+	if w := n.do(admin.Viewer, "GET", "/version", ""); w.Code != http.StatusOK || !strings.Contains(w.Body.String(), `"ApiVersion":"1.57"`) {
 		t.Errorf("version: got %d %s", w.Code, w.Body)
 	}
 }

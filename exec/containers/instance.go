@@ -41,6 +41,8 @@ type instance struct {
 	everStopped atomic.Bool
 	// isSaving is set during a stop in which it gets time to save.
 	isSaving atomic.Bool
+	// userRestarts is set during the stop of a user's restart.
+	userRestarts atomic.Bool
 	// signalled is when a user last sent it a signal.
 	signalled atomic.Pointer[time.Time]
 	// ending is held from the events of its end until st has that end.

@@ -206,17 +206,11 @@ func (e *Engine) Restart(ctx context.Context, ref, sig string, timeout *time.Dur
 		return err
 	}
 	ctx = context.WithoutCancel(ctx)
-	// AutoRemove must not remove it between stop and start.
-	c.mu.Lock()
-	auto := c.record.Host.AutoRemove
-	c.record.Host.AutoRemove = false
-	c.mu.Unlock()
 	if c.Status().Running {
+		c.userRestarts.Store(true)
 		err = e.stop(ctx, c, sig, c.graceFor(timeout))
+		c.userRestarts.Store(false)
 	}
-	c.mu.Lock()
-	c.record.Host.AutoRemove = auto
-	c.mu.Unlock()
 	if err != nil {
 		return err
 	}

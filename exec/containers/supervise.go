@@ -107,7 +107,9 @@ func (e *Engine) ended(ctx context.Context, c *instance) {
 	if hasNewKills {
 		e.events.Container(c, events.ActionOOM)
 	}
-	e.events.Die(c, next)
+	// It is read before the user's restart is woken, which clears it.
+	userRestarts := c.userRestarts.Load()
+	e.events.Die(c, next, again || userRestarts)
 	c.mu.Lock()
 	// A user may have stopped it meanwhile: then it is not restarted.
 	if next.Stopped = c.st.Stopped; next.Stopped {
@@ -125,7 +127,7 @@ func (e *Engine) ended(ctx context.Context, c *instance) {
 		if err := e.runner.background(ctx, func(ctx context.Context) { e.restartLater(ctx, c, cancelRestart, wait) }); err != nil {
 			return
 		}
-	case c.Record().Host.AutoRemove:
+	case c.Record().Host.AutoRemove && !userRestarts:
 		// In a goroutine: a stop may hold op while it waits for this end.
 		_ = e.runner.background(ctx, func(ctx context.Context) { e.autoRemove(ctx, c) }) // fails only at shutdown
 	}

@@ -76,7 +76,7 @@ func (c *Conn) Delete(f Family, name string) error {
 	kt := kernelTable(f, name)
 	c.c.AddTable(kt)
 	c.c.DelTable(kt)
-	if err := c.flush(); err != nil {
+	if err := c.c.Flush(); err != nil {
 		return fmt.Errorf("delete table %s: %w", name, err)
 	}
 	return nil
@@ -146,23 +146,7 @@ func (c *Conn) fill(d change, kt *nftables.Table) error {
 			}
 		}
 	}
-	return c.flush()
-}
-
-// flush sends the prepared messages. If the kernel refuses them, it returns the first
-// error, which causes the others.
-func (c *Conn) flush() error {
-	err := c.c.Flush()
-	for {
-		joined, ok := errors.AsType[interface {
-			error
-			Unwrap() []error
-		}](err)
-		if !ok {
-			return err
-		}
-		err = joined.Unwrap()[0]
-	}
+	return c.c.Flush()
 }
 
 func (c *Conn) dropElements(d change, sets map[string]*nftables.Set) error {

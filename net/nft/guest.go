@@ -141,7 +141,7 @@ func (c *Conn) SetGuest(t Iptables, guest Chain) error {
 	} else {
 		c.c.AddRule(&nftables.Rule{Table: t.table, Chain: &nftables.Chain{Name: iptablesForward}, Exprs: jump.exprs})
 	}
-	if err = c.flush(); err != nil {
+	if err = c.c.Flush(); err != nil {
 		return fmt.Errorf("write chain %s of iptables: %w", guest.Name, err)
 	}
 	return nil

@@ -14,7 +14,7 @@ import (
 // The supported versions of the Engine API, as the minor of 1.x.
 const (
 	MinVersion = 24
-	MaxVersion = 56
+	MaxVersion = 57
 )
 
 // VersionString returns the API version with this minor, such as "1.44".

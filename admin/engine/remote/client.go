@@ -75,6 +75,9 @@ const (
 // PeerVersion is the highest API version of requests to other nodes: every release serves it.
 const PeerVersion = 51
 
+// poolVersion is the highest API version of the pool's requests: the last release serves it.
+const poolVersion = 56
+
 // These headers name the manager and its client, for the other node's audit log.
 const (
 	managerHeader = "Skep-Manager"
@@ -167,7 +170,7 @@ func (cl *Client) request(r *http.Request, p containerLocation, body io.Reader) 
 		Path: "/v" + httpapi.VersionString(min(httpapi.Minor(r), PeerVersion)) + strings.Replace(path, "{id}", p.ref, 1),
 	}
 	if p.poolPath != "" {
-		u.Path = PoolPath + "/v" + httpapi.VersionString(httpapi.Minor(r)) + p.poolPath
+		u.Path = PoolPath + "/v" + httpapi.VersionString(min(httpapi.Minor(r), poolVersion)) + p.poolPath
 	}
 	req, err := http.NewRequestWithContext(r.Context(), r.Method, u.String(), body)
 	if err != nil {

@@ -185,7 +185,7 @@ func TestReplies_NewestClient(t *testing.T) {
 	c := startClients(t)
 	c.LoadBusybox()
 	c.CLI = c.node.CLI(t, nodeBinary(t))
-	c.prints("version --format {{.Client.APIVersion}}={{.Client.DefaultAPIVersion}}", `^1.56=1.56\n$`)
+	c.prints("version --format {{.Client.APIVersion}}={{.Client.DefaultAPIVersion}}", `^1.57=1.57\n$`)
 	c.Run("create", "--name", "box", "--annotation", "a=b", "-v", "data:/data", "busybox")
 	c.Run("volume", "create", "spare")
 	c.prints("system df", `Images +1 +1 +[1-9].*Containers +1 +0 .*Local Volumes +2 +1 `)

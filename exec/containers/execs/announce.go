@@ -58,9 +58,12 @@ func (pub Publisher) publishEvent(kind events.Type, action events.Action, id str
 }
 
 // Die sends the events for the end of a container's process.
-func (pub Publisher) Die(c record.Live, s record.Status) {
+func (pub Publisher) Die(c record.Live, s record.Status, willRestart bool) {
 	pub.Volumes(c, events.ActionUnmount)
 	took := s.FinishedAt.Sub(s.StartedAt)
-	pub.Container(c, events.ActionDie, "exitCode", strconv.Itoa(s.ExitCode),
-		"execDuration", strconv.Itoa(int(took.Seconds())))
+	attrs := []string{"exitCode", strconv.Itoa(s.ExitCode), "execDuration", strconv.Itoa(int(took.Seconds()))}
+	if willRestart {
+		attrs = append(attrs, "restarting", "true")
+	}
+	pub.Container(c, events.ActionDie, attrs...)
 }
