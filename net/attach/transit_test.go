@@ -12,6 +12,7 @@ import (
 
 	"skep/net/link"
 	"skep/net/link/linktest"
+	"skep/store/needs"
 )
 
 // script runs shell commands in a namespace.
@@ -113,6 +114,7 @@ func TestForwarding_IsLimitedOnIPv6Too(t *testing.T) {
 }
 
 func TestForwarding_EndsWithTheNodeThatHasTurnedItOn(t *testing.T) {
+	needs.Modules(t)
 	for name, c := range map[string]struct {
 		before, meanwhile string
 		staysOn           bool
