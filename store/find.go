@@ -6,6 +6,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	"skep/store/errkind"
+	"skep/store/ident"
 	"skep/store/object"
 )
 
@@ -103,6 +104,9 @@ func (h hiddenTree) find(ref string) (found any, err error) {
 	}
 	if ref != "" && matches == 0 {
 		h.withPrefix(ref, match)
+		if matches > 0 && len(ref) < ident.LeastPrefix {
+			return nil, errkind.Errorf(errdefs.ErrNotFound, "%s %s not found%s", schema.kind, ref, ident.TooShort)
+		}
 	}
 	switch matches {
 	case 1:

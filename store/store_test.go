@@ -95,20 +95,21 @@ func TestTable_IndexesFollowChanges(t *testing.T) {
 func TestTable_FindTakesIDThenNameThenPrefix(t *testing.T) {
 	db := storetest.New(t)
 	s := db.Write(t, func(tx *store.Tx) {
-		tx.Create(secret("abc1", "x"))
-		tx.Create(secret("abc2", "abc1")) // named as the other's ID
-		tx.Create(secret("b1", "ab"))     // named as a prefix of IDs
+		tx.Create(secret("abcd1", "x"))
+		tx.Create(secret("abcd2", "abcd1")) // named as the other's ID
+		tx.Create(secret("m9xy1", "ab"))    // named as a prefix of IDs
 		tx.Create(secret("c1", "Upper"))
 	})
 	for _, tt := range []struct{ ref, want, err string }{
-		{ref: "abc1", want: "abc1"},
-		{ref: "x", want: "abc1"},
-		{ref: "ab", want: "b1"},
-		{ref: "abc2", want: "abc2"},
-		{ref: "b", want: "b1"},
+		{ref: "abcd1", want: "abcd1"},
+		{ref: "x", want: "abcd1"},
+		{ref: "ab", want: "m9xy1"},
+		{ref: "abcd2", want: "abcd2"},
+		{ref: "m9xy", want: "m9xy1"},
+		{ref: "m9", err: "secret m9 not found (to use an ID, give at least 4 characters of it)"},
 		{ref: "Upper", want: "c1"},
 		{ref: "upper", err: "secret upper not found"},
-		{ref: "a", err: "secret a is ambiguous (2 matches found)"},
+		{ref: "abcd", err: "secret abcd is ambiguous (2 matches found)"},
 		{ref: "", err: "secret  not found"},
 	} {
 		got, err := s.Secrets.Find(tt.ref)

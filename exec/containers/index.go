@@ -125,6 +125,9 @@ func (ix *index) resolve(ref string) (*instance, error) {
 		if ref == "" || !strings.HasPrefix(id, ref) {
 			continue
 		}
+		if len(ref) < ident.LeastPrefix {
+			return nil, errkind.Errorf(errdefs.ErrNotFound, "No such container: %s%s", ref, ident.TooShort)
+		}
 		if found != nil {
 			return nil, errkind.Errorf(errdefs.ErrInvalidArgument, "multiple IDs found with provided prefix: %s", ref)
 		}

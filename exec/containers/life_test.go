@@ -70,7 +70,10 @@ func TestLife(t *testing.T) {
 	if err := e.Kill(t.Context(), "other", "KILL"); err != nil || state().ExitCode != 137 {
 		t.Errorf("kill: %v, %+v", err, state())
 	}
-	if err := e.Remove(t.Context(), id[:8], false, false); err != nil {
+	if err := e.Remove(t.Context(), id[:3], false, false); !errdefs.IsNotFound(err) {
+		t.Errorf("removal by what could be the name of a container that is gone: %v", err)
+	}
+	if err := e.Remove(t.Context(), id[:4], false, false); err != nil {
 		t.Error(err)
 	}
 	if _, err := e.Inspect(t.Context(), id, false); err == nil || err.Error() != "No such container: "+id {
@@ -121,6 +124,9 @@ func TestRestartPolicy(t *testing.T) {
 	if err != nil || i.RestartCount != 2 || i.State.Status != "exited" {
 		t.Errorf("restarted %d times, %+v, %v; want 2", i.RestartCount, i.State, err)
 	}
+	if got := w.announcedRestarts(id); !slices.Equal(got, []string{"true", "true", ""}) {
+		t.Errorf("the three ends have announced the restarts %q", got)
+	}
 	r = request("ms", "20")
 	r.HostConfig.RestartPolicy = container.RestartPolicy{Name: "always"}
 	id = create(t, e, r)
@@ -161,6 +167,33 @@ func TestAutoRemove(t *testing.T) {
 	if list, err := e.List(t.Context(), true, false); err != nil || len(list) != 0 {
 		t.Errorf("left %v, %v", list, err)
 	}
+}
+
+func TestRestart_IsAnnouncedAndRemovesNothing(t *testing.T) {
+	w := newWorld(t)
+	e := w.engine(t)
+	r := request("deaf")
+	r.HostConfig.AutoRemove = true
+	id := startDeaf(t, e, r)
+	gone, err := e.Wait(t.Context(), id, container.WaitConditionRemoved)
+	succeed(t, err, e.Restart(t.Context(), id, "KILL", nil), e.Kill(t.Context(), id, "KILL"))
+	_, err = gone(t.Context())
+	succeed(t, err)
+	if got := w.announcedRestarts(id); !slices.Equal(got, []string{"true", ""}) {
+		t.Errorf("the two ends have announced the restarts %q", got)
+	}
+}
+
+// announcedRestarts returns the attribute "restarting" of each end of a container.
+func (w *world) announcedRestarts(id string) (list []string) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, m := range w.events {
+		if m.Actor.ID == id && m.Action == "die" {
+			list = append(list, m.Actor.Attributes["restarting"])
+		}
+	}
+	return list
 }
 
 func TestCreate_Refuses(t *testing.T) {

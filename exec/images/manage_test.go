@@ -56,6 +56,10 @@ func TestRemove(t *testing.T) {
 	if err := n.Tag(t.Context(), "a:1", "a:2"); err != nil {
 		t.Fatal(err)
 	}
+	short := strings.TrimPrefix(id, "sha256:")[:3]
+	if _, err := n.Remove(t.Context(), short, true, true); !errdefs.IsNotFound(err) {
+		t.Errorf("removal by what could be the name of an image that is gone: %v", err)
+	}
 	got, err := n.Remove(t.Context(), "a:1", false, true)
 	if want := []string{"untagged a:1"}; err != nil || !slices.Equal(untagged(got), want) {
 		t.Errorf("remove one of two names: %v, %v", untagged(got), err)

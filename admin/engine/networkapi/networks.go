@@ -4,7 +4,6 @@ import (
 	"context"
 	"net/http"
 	"slices"
-	"strings"
 
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/network"
@@ -14,6 +13,7 @@ import (
 	"skep/admin/engine/swarmstate"
 	"skep/store"
 	"skep/store/errkind"
+	"skep/store/ident"
 	"skep/store/object"
 )
 
@@ -158,7 +158,7 @@ func pickNetwork(all []someNetwork, ref, scope string) (someNetwork, error) {
 	for _, fits := range []func(n someNetwork) bool{
 		func(n someNetwork) bool { return n.ID == ref },
 		func(n someNetwork) bool { return n.Name == ref },
-		func(n someNetwork) bool { return ref != "" && strings.HasPrefix(n.ID, ref) },
+		func(n someNetwork) bool { return ident.Abbreviates(ref, n.ID) },
 	} {
 		for _, n := range all {
 			// Predefined networks count as the swarm's: every node has them.

@@ -19,6 +19,7 @@ import (
 	"skep/admin/engine/httpapi"
 	"skep/admin/engine/remote"
 	"skep/store/errkind"
+	"skep/store/ident"
 )
 
 const (
@@ -103,7 +104,7 @@ func (p *API) serveInventory(w http.ResponseWriter, r *http.Request) (err error)
 // selects reports whether a query for an inventory asks for a container.
 func selects(query url.Values, c container.Summary) bool {
 	is := func(ref string) bool {
-		return ref != "" && (strings.HasPrefix(c.ID, ref) || slices.Contains(c.Names, "/"+ref))
+		return ident.Abbreviates(ref, c.ID) || slices.Contains(c.Names, "/"+ref)
 	}
 	if ref := query.Get("container"); ref != "" {
 		return is(ref)

@@ -15,7 +15,7 @@ import (
 )
 
 func TestInventory_HasOnlyTheTasksThatMatter(t *testing.T) {
-	task := container.Summary{ID: "abc", Names: []string{"/web.1.x"}, Labels: map[string]string{remote.TaskLabel: "x"}}
+	task := container.Summary{ID: "abcde", Names: []string{"/web.1.x"}, Labels: map[string]string{remote.TaskLabel: "x"}}
 	for _, tt := range []struct {
 		name, body string
 		want       bool
@@ -24,7 +24,7 @@ func TestInventory_HasOnlyTheTasksThatMatter(t *testing.T) {
 		{"other", `{"Env":["affinity:image==redis"]}`, false},
 		{"web.1.x", `{"Image":"i"}`, true},
 		{"", `{"Env":["affinity:tier==web","affinity:image==redis"]}`, true},
-		{"", `{"Image":"i","HostConfig":{"NetworkMode":"container:ab"}}`, true},
+		{"", `{"Image":"i","HostConfig":{"NetworkMode":"container:abcd"}}`, true},
 		{"", `{"Image":"i","HostConfig":{"VolumesFrom":["web.1.x:ro"]}}`, true},
 	} {
 		query := must(url.ParseQuery(must(ParseSpec([]byte(tt.body), "id", tt.name, "")).inventoryQuery().Encode()))

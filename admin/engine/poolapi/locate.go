@@ -9,6 +9,7 @@ import (
 	"skep/admin/engine/httpapi"
 	"skep/admin/engine/remote"
 	"skep/store/errkind"
+	"skep/store/ident"
 	"skep/store/object"
 )
 
@@ -74,7 +75,7 @@ func findContainer(hosts []Host, ref string) (Located, error) {
 		found = SelectContainers(hosts, func(c ContainerInfo) bool { return c.Name == ref })
 	}
 	if len(found) == 0 {
-		found = SelectContainers(hosts, func(c ContainerInfo) bool { return strings.HasPrefix(c.ID, ref) })
+		found = SelectContainers(hosts, func(c ContainerInfo) bool { return ident.Abbreviates(ref, c.ID) })
 	}
 	switch len(found) {
 	case 0:

@@ -10,6 +10,7 @@ import (
 	"github.com/opencontainers/go-digest"
 
 	"skep/store/errkind"
+	"skep/store/ident"
 )
 
 // Find returns the image of ref, and the key of the name by which it was found: empty if it
@@ -151,7 +152,7 @@ func (st *Catalog) IDs() []digest.Digest {
 // prefix finds the one image whose ID starts with ref.
 func (st *Catalog) prefix(ref string) (Record, bool, error) {
 	hex := strings.TrimPrefix(ref, "sha256:")
-	if hex == "" || strings.Trim(hex, "0123456789abcdef") != "" {
+	if len(hex) < ident.LeastPrefix || strings.Trim(hex, "0123456789abcdef") != "" {
 		return Record{}, false, nil
 	}
 	var found []digest.Digest

@@ -7,6 +7,7 @@ import (
 	"github.com/opencontainers/go-digest"
 
 	"skep/exec/trust"
+	"skep/store/ident"
 )
 
 // RepositoriesOf returns the repositories under which the trust policy checks the image id,
@@ -15,7 +16,7 @@ import (
 // is never empty: for an image without a name it holds one empty string.
 func (st *Catalog) RepositoriesOf(ref string, id digest.Digest) []string {
 	_, isID := AsID(ref)
-	isID = isID || strings.HasPrefix(id.Encoded(), strings.TrimPrefix(ref, "sha256:"))
+	isID = isID || ident.Abbreviates(strings.TrimPrefix(ref, "sha256:"), id.Encoded())
 	if named, err := ParseName(ref); err == nil && !isID {
 		return []string{named.Name()}
 	}
