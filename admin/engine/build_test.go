@@ -34,6 +34,8 @@ func (echoBuilder) Import(_ context.Context, req buildspec.Import) (string, erro
 	return fmt.Sprintf("%+v", req), nil
 }
 
+func (echoBuilder) Sections(string, string) []string { return []string{} }
+
 func (echoBuilder) CacheUsage(context.Context) []build.CacheRecord { return nil }
 
 func (echoBuilder) PruneCache(_ context.Context, p buildspec.Prune) (build.CachePruneReport, error) {

@@ -30,8 +30,10 @@ type record struct {
 	// context marks the copy of a client's folder. It is not saved, because a power cut may have left files
 	// with the right size and time, but without their content.
 	context bool
-	holder  *images.Workspace // keeps the layer in the image store
-	busy    chan struct{}     // of a mount that is in use; closed when that ends
+	// sections has what a context of skep build consists of. It is nil while that is not known.
+	sections map[string]section
+	holder   *images.Workspace // keeps the layer in the image store
+	busy     chan struct{}     // of a mount that is in use; closed when that ends
 	// users counts the steps that have a mount, and shared says that more may join them.
 	users  int
 	shared bool

@@ -145,14 +145,29 @@ func (r *record) admits(m cacheMount) bool {
 
 func (c *cache) unlock(ctx context.Context, keys []string) {
 	for _, key := range keys {
-		usage, _ := cfs.DiskUsage(ctx, c.mountDir(key)) // the next use measures again
+		size := c.measure(ctx, key)
 		c.mu.Lock()
 		r := c.records[key]
-		r.Size = usage.Size
+		r.Size = size
 		if r.users--; r.users == 0 {
 			close(r.busy)
 			r.busy = nil
 		}
 		c.mu.Unlock()
 	}
+}
+
+// measure returns the size of a mount that the caller has locked.
+func (c *cache) measure(ctx context.Context, key string) (size int64) {
+	c.mu.Lock()
+	sections := c.records[key].sections
+	c.mu.Unlock()
+	if sections == nil {
+		usage, _ := cfs.DiskUsage(ctx, c.mountDir(key)) // the next use measures again
+		return usage.Size
+	}
+	for _, s := range sections {
+		size += s.size
+	}
+	return size
 }

@@ -20,7 +20,7 @@ import (
 
 const (
 	defaultDockerfile = "Dockerfile"
-	ignoreFile        = ".dockerignore"
+	ignoreFile        = buildspec.IgnoreFile
 	maxDockerfile     = buildspec.MaxDockerfile
 )
 
@@ -43,6 +43,9 @@ func (j *job) unpackContext(ctx context.Context, archive io.Reader) error {
 // readDockerfile reads the Dockerfile from the context, or from a folder of the client.
 func (j *job) readDockerfile(ctx context.Context) (text []byte, err error) {
 	name := cmp.Or(j.req.Dockerfile, defaultDockerfile)
+	if j.dockerfile != nil { // it has come with an update of the context
+		return j.dockerfile, nil
+	}
 	if j.req.Session == nil || j.req.Session.Dockerfile == "" {
 		return j.readDockerfileIn(j.context.root, name)
 	}
@@ -92,7 +95,7 @@ func readText(root *rootfs.Root, name string) ([]byte, error) {
 // do not read.
 func (j *job) applyIgnoreFile(ctx context.Context) error {
 	root := j.context.root
-	if root == nil {
+	if root == nil || j.context.isKept() {
 		return nil // the client leaves them out
 	}
 	name := j.req.Dockerfile + ignoreFile
@@ -103,7 +106,7 @@ func (j *job) applyIgnoreFile(ctx context.Context) error {
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
-	patterns, ignoreErr := ignorePatterns(text)
+	patterns, ignoreErr := buildspec.IgnorePatterns(text)
 	if err = errors.Join(err, ignoreErr); err != nil {
 		return invalid("%s: %w", name, err)
 	}

@@ -108,11 +108,10 @@ func (s *stage) transfer(ctx context.Context, line string, t transfer) error {
 		return err
 	}
 	var found fingerprinted
-	keyed, err := s.lineFor(t.fromContext, func(asChecked func(source) source) (_ string, err error) {
+	keyed, err := s.lineFor(t.fromContext, func(asChecked umaskChange) (_ string, err error) {
 		read := func() (fingerprinted, error) { return readSources(sources, asChecked) }
-		// The build of a deploy takes the fingerprints of the same files with several umasks.
-		if isFetched := t.fromContext && s.context.fetch.Folder != ""; isFetched && s.req.Deploy.ID == "" {
-			found, err = s.fingerprints.of(sources, time.Now, read)
+		if t.fromContext && s.context.isKept() {
+			found, err = s.fingerprints.of(sources, asChecked, time.Now, read)
 		} else {
 			found, err = read()
 		}
@@ -138,10 +137,10 @@ func (s *stage) transfer(ctx context.Context, line string, t transfer) error {
 	})
 }
 
-func readSources(sources []source, asChecked func(source) source) (f fingerprinted, err error) {
+func readSources(sources []source, asChecked umaskChange) (f fingerprinted, err error) {
 	watched := make([]source, len(sources))
 	for i, src := range sources {
-		watched[i] = asChecked(src).edited(func(h *tar.Header) { f.hasHardLinks = f.hasHardLinks || h.Typeflag == tar.TypeLink })
+		watched[i] = asChecked.apply(src).edited(func(h *tar.Header) { f.hasHardLinks = f.hasHardLinks || h.Typeflag == tar.TypeLink })
 	}
 	f.sum, err = fingerprint(watched...)
 	return f, err

@@ -1,7 +1,6 @@
 package builder
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"io/fs"
@@ -11,11 +10,9 @@ import (
 	"strings"
 
 	"github.com/moby/buildkit/frontend/dockerfile/instructions"
-	"github.com/moby/patternmatcher/ignorefile"
 
 	"skep/exec/buildspec"
 	"skep/exec/rootfs"
-	"skep/store/plaintext"
 )
 
 // The classic build API sends the whole context as one archive. buildx instead keeps a session open, and the node
@@ -35,11 +32,14 @@ type files struct {
 	expected []string
 	// ignoreKnown is set once fetch.Ignored has the patterns of an ignore file.
 	ignoreKnown bool
-	// unlock releases the cache directory.
+	// unlock releases the cache directory. It is nil for files that only this build has.
 	unlock func()
 }
 
 func clientFolder(name string) *files { return &files{fetch: buildspec.Fetch{Folder: name}} }
+
+// isKept reports whether the files stay on the node after the build.
+func (f *files) isKept() bool { return f.unlock != nil }
 
 func (f *files) close() {
 	if f.root != nil {
@@ -114,7 +114,7 @@ func (j *job) attach(ctx context.Context, f *files) error {
 	}
 	// A file may have changed and kept its size and time. With --no-cache the user has all files sent again.
 	if j.req.NoCache {
-		err = errors.Join(os.RemoveAll(f.fetch.Dir), os.Mkdir(f.fetch.Dir, 0o700), os.Chmod(f.fetch.Dir, 0o755))
+		err = emptyContext(f.fetch.Dir)
 	} else {
 		err = outdateFixedTimes(f.fetch.Dir)
 	}
@@ -123,6 +123,11 @@ func (j *job) attach(ctx context.Context, f *files) error {
 	}
 	f.root, err = rootfs.Open(f.fetch.Dir)
 	return err
+}
+
+// emptyContext makes the directory of a kept context anew.
+func emptyContext(dir string) error {
+	return errors.Join(os.RemoveAll(dir), os.Mkdir(dir, 0o700), os.Chmod(dir, 0o755))
 }
 
 // withFetched fetches a few small files of a folder into a temporary directory, and calls read with that.
@@ -149,20 +154,11 @@ func (f *files) readIgnored(root *rootfs.Root, name string) error {
 	case err != nil:
 		return err
 	}
-	if f.fetch.Ignored, err = ignorePatterns(text); err != nil {
+	if f.fetch.Ignored, err = buildspec.IgnorePatterns(text); err != nil {
 		return invalid("%s: %w", name, err)
 	}
 	f.ignoreKnown = true
 	return nil
-}
-
-func ignorePatterns(text []byte) ([]string, error) {
-	patterns, err := ignorefile.ReadAll(bytes.NewReader(plaintext.Normalize(text)))
-	if err != nil {
-		return nil, err
-	}
-	_, err = matcher(patterns)
-	return patterns, err
 }
 
 // fetchPaths turns the sources of instructions into sorted, relative paths. The client reads some characters

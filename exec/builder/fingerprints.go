@@ -35,11 +35,12 @@ type fingerprints struct {
 }
 
 // of returns what read returns for some sources, which nobody may change meanwhile.
-func (f *fingerprints) of(sources []source, now func() time.Time, read func() (fingerprinted, error)) (fingerprinted, error) {
+func (f *fingerprints) of(sources []source, as umaskChange, now func() time.Time, read func() (fingerprinted, error)) (fingerprinted, error) {
 	stamp, newest, err := stampOf(sources)
 	if err != nil {
 		return read()
 	}
+	stamp += fmt.Sprint(as)
 	f.mu.Lock()
 	known, isKnown := f.byStamp[stamp]
 	f.mu.Unlock()

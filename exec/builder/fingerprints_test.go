@@ -30,7 +30,7 @@ func TestFingerprints_ReadOnlyWhatMayHaveChanged(t *testing.T) {
 		t.Helper()
 		want, err := fingerprint(sources...)
 		wasRead := false
-		got, failed := known.of(sources, func() time.Time { return now }, func() (fingerprinted, error) {
+		got, failed := known.of(sources, umaskChange{}, func() time.Time { return now }, func() (fingerprinted, error) {
 			wasRead = true
 			return fingerprinted{sum: want}, nil
 		})

@@ -80,6 +80,8 @@ func (j *job) readInputs(ctx context.Context) error {
 		switch in.Kind {
 		case buildspec.MainContext:
 			err = j.unpackContext(ctx, in.Data)
+		case buildspec.ContextUpdate:
+			err = j.updateContext(ctx, in)
 		case buildspec.Secret:
 			j.secrets[in.Name], err = readInput(in, buildspec.MaxSecret)
 		case buildspec.FilesContext, buildspec.ImageContext, buildspec.URLContext:

@@ -41,12 +41,12 @@ func (s *stage) checkMounts(ctx context.Context, mounts []*instructions.Mount) (
 func (s *stage) runLine(ctx context.Context, mounts []*instructions.Mount, before, after string) (string, error) {
 	mounts = slices.DeleteFunc(slices.Clone(mounts), func(m *instructions.Mount) bool { return !mountsFiles(m) })
 	isOfContext := func(m *instructions.Mount) bool { return m.From == "" }
-	return s.lineFor(slices.ContainsFunc(mounts, isOfContext), func(asChecked func(source) source) (string, error) {
+	return s.lineFor(slices.ContainsFunc(mounts, isOfContext), func(asChecked umaskChange) (string, error) {
 		var sums strings.Builder
 		for _, m := range mounts {
 			err := s.withBound(ctx, m, func(src source) error {
 				if isOfContext(m) {
-					src = asChecked(src)
+					src = asChecked.apply(src)
 				}
 				sum, err := fingerprint(src)
 				sums.WriteString(sum)

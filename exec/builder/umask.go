@@ -10,11 +10,11 @@ import (
 // the cached step of a checkout with a usual umask. A mode counts as the umask's if a new file would have got it, so
 // a chmod is still an edit.
 
-// lineFor returns the line of a step that reads files. line makes that text, and passes each source of the context
-// through asChecked first.
-func (s *stage) lineFor(readsContext bool, line func(asChecked func(source) source) (string, error)) (string, error) {
+// lineFor returns the line of a step that reads files. line makes that text, and applies asChecked to each source
+// of the context first.
+func (s *stage) lineFor(readsContext bool, line func(asChecked umaskChange) (string, error)) (string, error) {
 	own := s.req.Deploy.Umask
-	asItIs := func(src source) source { return src }
+	asItIs := umaskChange{}
 	if !readsContext || s.req.Deploy.ID == "" || s.noCache {
 		return line(asItIs)
 	}
@@ -22,7 +22,7 @@ func (s *stage) lineFor(readsContext bool, line func(asChecked func(source) sour
 	// among them, because the tasks may be unable to read such files.
 	ownLine := ""
 	for _, other := range []int64{0o022, 0o002} {
-		text, err := line(func(src source) source { return src.withUmask(own, other) })
+		text, err := line(umaskChange{own, other})
 		if err != nil || slices.ContainsFunc(s.keysOf(text, true), s.cache.has) {
 			return text, err
 		}
@@ -36,12 +36,14 @@ func (s *stage) lineFor(readsContext bool, line func(asChecked func(source) sour
 	return line(asItIs)
 }
 
-// withUmask returns a source of a checkout with the umask own, as one with another would have it.
-func (s source) withUmask(own, other int64) source {
+// umaskChange turns the files of a checkout with the umask own into those of a checkout with another.
+type umaskChange struct{ own, other int64 }
+
+func (u umaskChange) apply(s source) source {
 	return s.edited(func(h *tar.Header) {
 		for _, full := range []int64{0o666, 0o777} {
-			if h.Mode&0o777 == full&^own && h.Typeflag != tar.TypeSymlink {
-				h.Mode = h.Mode&^0o777 | full&^other
+			if h.Mode&0o777 == full&^u.own && h.Typeflag != tar.TypeSymlink {
+				h.Mode = h.Mode&^0o777 | full&^u.other
 			}
 		}
 	})

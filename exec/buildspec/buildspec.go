@@ -22,6 +22,8 @@ type Build struct {
 	// Target is a stage; empty means the last.
 	Target, Platform string
 	Tags             []string
+	// User is the caller's name. Users do not share the contexts that the node keeps.
+	User string
 	// ByDeploy is set if the request has [DeployID].
 	ByDeploy bool
 	// Deploy is zero unless the request has [DeployHeader].

@@ -33,11 +33,13 @@ type InputKind string
 
 // The kinds of inputs. Their values are a format.
 const (
-	MainContext  InputKind = "context" // a tar
-	Secret       InputKind = "secret"
-	FilesContext InputKind = "files" // a tar
-	ImageContext InputKind = "image" // the name of an image
-	URLContext   InputKind = "url"   // the URL of a tar or of one file
+	MainContext InputKind = "context" // a tar
+	// ContextUpdate stands for the main context. Its name is that under which the node keeps it; see [Update].
+	ContextUpdate InputKind = "update"
+	Secret        InputKind = "secret"
+	FilesContext  InputKind = "files" // a tar
+	ImageContext  InputKind = "image" // the name of an image
+	URLContext    InputKind = "url"   // the URL of a tar or of one file
 )
 
 // Input is a context or a secret of a build.

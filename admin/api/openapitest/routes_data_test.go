@@ -174,6 +174,11 @@ func dataRoutes() map[string]route {
 			takes:   jsonOf[filetree.Question](),
 			returns: jsonOf[filetree.State](),
 		},
+		"GET /skep/build/sections": {
+			summary: "List the sections that the node has of a context of skep build",
+			params:  params{text("name", "The name under which the caller has sent the context.")},
+			returns: jsonOf[[]string](),
+		},
 		"POST /skep/host-paths": {
 			summary: "Check which paths a node has",
 			params:  params{node},

@@ -4,13 +4,16 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"maps"
 	"slices"
 	"strings"
 
+	"github.com/containerd/errdefs"
 	"github.com/docker/cli/cli/command"
 	"github.com/docker/cli/cli/command/image"
+	"github.com/docker/go-units"
 	"github.com/moby/moby/client"
 	"github.com/spf13/cobra"
 
@@ -45,6 +48,7 @@ func newCommand(c *buildCli) *cobra.Command {
 	cmd := image.NewBuildCommand(c) //nolint:staticcheck // the alternative is to make all of docker's commands twice
 	cmd.Flags().StringArrayVar(&c.secrets, "secret", nil, `Secret for RUN --mount=type=secret ("id=NAME,src=FILE" or "id=NAME,env=VARIABLE")`)
 	cmd.Flags().StringArrayVar(&c.contexts, "build-context", nil, `Context for FROM and --from ("NAME=DIRECTORY", "NAME=docker-image://IMAGE" or "NAME=URL")`)
+	cmd.RunE = c.sendChanges(cmd.RunE)
 	return cmd
 }
 
@@ -58,6 +62,8 @@ type buildCli struct {
 	id string
 	// sender, if not nil, sends the request instead of the usual client.
 	sender client.APIClient
+	// changed is nil if Docker's command sends the whole context.
+	changed *changedContext
 }
 
 func (c *buildCli) Client() client.APIClient { return buildClient{c.Cli.Client(), c} }
@@ -72,22 +78,46 @@ func (c buildClient) ImageBuild(ctx context.Context, mainContext io.Reader, o cl
 	if c.flags.sender != nil {
 		c.APIClient = c.flags.sender
 	}
-	if len(c.flags.secrets)+len(c.flags.contexts)+len(c.flags.inline) == 0 {
+	changed := c.flags.changed
+	if changed == nil && len(c.flags.secrets)+len(c.flags.contexts)+len(c.flags.inline) == 0 {
 		return c.APIClient.ImageBuild(ctx, mainContext, o)
 	}
-	inputs, err := parseInputs(c.flags.secrets, c.flags.contexts, c.flags.Err())
+	secrets, err := c.flags.readSecrets(c.flags.Err())
 	if err != nil {
-		closeAll(inputs)
 		return client.ImageBuildResult{}, err
 	}
-	for _, id := range slices.Sorted(maps.Keys(c.flags.inline)) {
-		inputs = append(inputs, buildspec.Input{Kind: buildspec.Secret, Name: id, Data: bytes.NewReader(c.flags.inline[id])})
+	if changed == nil {
+		return c.send(ctx, secrets, buildspec.Input{Kind: buildspec.MainContext, Data: mainContext}, o)
+	}
+	o.Dockerfile = changed.dockerfileName
+	for {
+		update, size := changed.input()
+		if !o.SuppressOutput {
+			fmt.Fprintln(c.flags.Out(), "Sending build context to Docker daemon ", units.HumanSize(float64(size)))
+		}
+		result, err := c.send(ctx, secrets, update, o)
+		if isOutdated := errdefs.IsConflict(err) && len(changed.present) > 0; !isOutdated {
+			return result, err
+		}
+		changed.present = nil // another build or a prune has come in between
+	}
+}
+
+// send sends a build with its inputs, and closes them.
+func (c buildClient) send(ctx context.Context, secrets map[string][]byte, main buildspec.Input, o client.ImageBuildOptions) (client.ImageBuildResult, error) {
+	inputs, err := openContexts(c.flags.contexts)
+	for _, id := range slices.Sorted(maps.Keys(secrets)) {
+		inputs = append(inputs, buildspec.Input{Kind: buildspec.Secret, Name: id, Data: bytes.NewReader(secrets[id])})
+	}
+	if inputs = append(inputs, main); err != nil {
+		closeAll(inputs)
+		return client.ImageBuildResult{}, err
 	}
 	body, w := io.Pipe()
 	// The transport closes the body, which ends the goroutine.
 	go func() {
 		defer closeAll(inputs)
-		w.CloseWithError(buildspec.WriteInputs(w, append(inputs, buildspec.Input{Kind: buildspec.MainContext, Data: mainContext})))
+		w.CloseWithError(buildspec.WriteInputs(w, inputs))
 	}()
 	o.Version = buildspec.InputsVersion
 	result, err := c.APIClient.ImageBuild(ctx, body, o)

@@ -1,12 +1,12 @@
 package stackcmd
 
 import (
-	"bytes"
 	"cmp"
 	"encoding/csv"
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"path/filepath"
 	"strings"
@@ -17,19 +17,25 @@ import (
 	"skep/exec/buildspec"
 )
 
-// parseInputs reads the values of --secret and --build-context. The caller must close the data of the inputs, even
-// after an error.
-func parseInputs(secrets, contexts []string, warnings io.Writer) (inputs []buildspec.Input, err error) {
-	if len(secrets)+len(contexts) > buildspec.MaxInputs {
+// readSecrets returns the data of a build's secrets, by ID.
+func (c *buildCli) readSecrets(warnings io.Writer) (map[string][]byte, error) {
+	if len(c.secrets)+len(c.contexts) > buildspec.MaxInputs {
 		return nil, fmt.Errorf("a build accepts at most %d secrets and named contexts", buildspec.MaxInputs)
 	}
-	for _, text := range secrets {
-		in, err := readSecret(text, warnings)
+	secrets := map[string][]byte{}
+	for _, text := range c.secrets {
+		id, data, err := readSecret(text, warnings)
 		if err != nil {
-			return inputs, fmt.Errorf("--secret: %w", err) // do not quote the flag's value, which may contain the secret by mistake
+			return nil, fmt.Errorf("--secret: %w", err) // do not quote the flag's value, which may contain the secret by mistake
 		}
-		inputs = append(inputs, in)
+		secrets[id] = data
 	}
+	maps.Copy(secrets, c.inline)
+	return secrets, nil
+}
+
+// openContexts reads the values of --build-context. The caller must close the data of the inputs, even after an error.
+func openContexts(contexts []string) (inputs []buildspec.Input, _ error) {
 	for _, text := range contexts {
 		in, err := openContext(text)
 		if err != nil {
@@ -74,16 +80,16 @@ func parseSecret(text string) (secret, error) {
 	return s, nil
 }
 
-func readSecret(text string, warnings io.Writer) (buildspec.Input, error) {
+func readSecret(text string, warnings io.Writer) (id string, data []byte, _ error) {
 	s, err := parseSecret(text)
 	if err != nil {
-		return buildspec.Input{}, err
+		return "", nil, err
 	}
-	data, err := s.read(warnings)
+	data, err = s.read(warnings)
 	if len(data) > buildspec.MaxSecret {
 		err = fmt.Errorf("%s is larger than %d bytes", s.id, buildspec.MaxSecret)
 	}
-	return buildspec.Input{Kind: buildspec.Secret, Name: s.id, Data: bytes.NewReader(data)}, err
+	return s.id, data, err
 }
 
 func (s secret) read(warnings io.Writer) ([]byte, error) {

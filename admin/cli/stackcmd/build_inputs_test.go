@@ -15,8 +15,15 @@ import (
 func sent(t *testing.T, secrets, contexts []string) string {
 	t.Helper()
 	var body, shown bytes.Buffer
-	inputs, err := parseInputs(secrets, contexts, &shown)
+	read, err := (&buildCli{secrets: secrets}).readSecrets(&shown)
+	if err != nil {
+		return err.Error()
+	}
+	inputs, err := openContexts(contexts)
 	defer closeAll(inputs)
+	for id, data := range read {
+		inputs = append(inputs, buildspec.Input{Kind: buildspec.Secret, Name: id, Data: bytes.NewReader(data)})
+	}
 	if err == nil {
 		err = buildspec.WriteInputs(&body, inputs)
 	}

@@ -24,6 +24,8 @@ type Builder interface {
 	// Build reads the whole request before it calls progress. The error of a command that
 	// failed is a [taskerr.ExitError].
 	Build(ctx context.Context, req buildspec.Build, progress func(buildspec.Event)) (string, error)
+	// Sections returns the sections that the node has of a user's context.
+	Sections(user, name string) []string
 	Commit(ctx context.Context, req buildspec.Commit) (string, error)
 	Import(ctx context.Context, req buildspec.Import) (string, error)
 	CacheUsage(ctx context.Context) []build.CacheRecord
@@ -33,9 +35,14 @@ type Builder interface {
 func (a *API) buildRoutes() []admin.Route {
 	return []admin.Route{
 		httpapi.Stream(a.Router.Write(admin.Operator, "POST /build", a.imageBuild)),
+		a.Router.Read("GET "+buildspec.SectionsPath, a.contextSections),
 		a.Router.Write(admin.Operator, "POST /build/prune", a.buildPrune),
 		a.Router.Write(admin.Admin, "POST /commit", a.containerCommit), // an image shows the container's files
 	}
+}
+
+func (a *API) contextSections(w http.ResponseWriter, r *http.Request) error {
+	return httpapi.WriteJSON(w, http.StatusOK, a.Builder.Sections(admin.Caller(r.Context()).Name, httpapi.Param(r, "name")))
 }
 
 func noBuildKit(what string) error {
@@ -56,6 +63,7 @@ func (a *API) imageBuild(w http.ResponseWriter, r *http.Request) error {
 	if id := httpapi.Param(r, "session"); id != "" {
 		req.Session = &buildspec.Session{Client: a.SessionClient(id)}
 	}
+	req.User = admin.Caller(r.Context()).Name
 	req.ByDeploy = httpapi.Param(r, "buildid") == buildspec.DeployID
 	req.Deploy = buildspec.ParseDeploy(r.Header.Get(buildspec.DeployHeader))
 	admin.NameObject(r.Context(), strings.Join(req.Tags, " "))

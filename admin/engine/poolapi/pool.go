@@ -31,6 +31,7 @@ import (
 	"skep/admin/engine/httpapi"
 	"skep/admin/engine/remote"
 	"skep/admin/engine/swarmstate"
+	"skep/exec/buildspec"
 	"skep/exec/imagetag"
 	"skep/store/errkind"
 )
@@ -150,6 +151,7 @@ func (p *API) handler(route admin.Route) httpapi.Handler {
 		"DELETE /containers/{id}":         p.changeContainer,
 		"DELETE /containers/{id}/{alias}": notPooled,
 		"POST /build":                     p.build(route.Handler),
+		"GET " + buildspec.SectionsPath:   notPooled, // the node of a build is not chosen yet
 		"POST /commit":                    p.commit,
 		"POST /networks/{id}/connect":     p.rewire,
 		"POST /networks/{id}/disconnect":  p.rewire,

@@ -172,6 +172,7 @@ func (c client) volumeFiles() {
 	c.do("POST /skep/volume-files/compare?volume=pg", `{"Files": [{"Path": "version", "Size": 2}]}`)
 	folder := c.node.Path("folder")
 	c.do("POST /skep/host-directories", `{"Paths": ["`+folder+`"]}`)
+	c.do("GET /skep/build/sections?name=app", "")
 	c.do("POST /skep/host-paths", `{"Paths": ["`+folder+`"]}`)
 	c.do("POST /skep/host-paths/compare", `[{"Path": "`+c.node.Path("swarm.yaml")+`"}]`)
 	c.cli.Run("volume", "create", "uploads")

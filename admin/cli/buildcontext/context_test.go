@@ -1,0 +1,124 @@
+//go:build unix
+
+package buildcontext_test
+
+import (
+	"archive/tar"
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/moby/go-archive"
+	"golang.org/x/sys/unix"
+
+	"skep/admin/cli/buildcontext"
+	"skep/exec/buildspec"
+)
+
+func must(t *testing.T, errs ...error) {
+	t.Helper()
+	if err := errors.Join(errs...); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func write(t *testing.T, name, text string) {
+	t.Helper()
+	must(t, os.MkdirAll(filepath.Dir(name), 0o755), os.WriteFile(name, []byte(text), 0o644))
+}
+
+// entriesOf describes the entries of a tar, except the directory with a name.
+func entriesOf(t *testing.T, r io.Reader, except string) (list []string) {
+	t.Helper()
+	for entries := tar.NewReader(r); ; {
+		h, err := entries.Next()
+		if errors.Is(err, io.EOF) {
+			return list
+		}
+		content, readErr := io.ReadAll(entries)
+		if must(t, err, readErr); path.Clean(h.Name) != except {
+			list = append(list, fmt.Sprintf("%s %c %o %d %q %q", path.Clean(h.Name), h.Typeflag, h.Mode&0o7777, h.ModTime.Unix(), h.Linkname, content))
+		}
+	}
+}
+
+func TestRead_HasWhatDockerWouldSend(t *testing.T) {
+	t.Chdir(t.TempDir())
+	for _, name := range []string{"a", "ä b", ".env", "src/main.go", "src/.env", "src/x.log", "out/keep", "out/bin", "out/sub/keep", "none/x"} {
+		write(t, name, "of "+name)
+	}
+	must(t, os.Symlink("../a", "src/link"), os.Symlink("src", "dirlink"), os.Mkdir("empty", 0o700), os.Chmod("a", 0o755|fs.ModeSetuid))
+	for rules, madeUp := range map[string]string{
+		"":                            "",
+		".env\n**/*.log\n":            "",
+		"\ufeff/.env\r\nsrc/*\r\n":    "",
+		"*\n!src\nsrc/.env\n":         "",
+		"out\n!**/keep\n":             "",
+		"none\n!none/other\n":         "",
+		"out\n!out/keep\n.dockeri*\n": "out",
+	} {
+		write(t, buildspec.IgnoreFile, rules)
+		patterns, err := buildspec.IgnorePatterns([]byte(rules))
+		dockers, packErr := archive.TarWithOptions(".", &archive.TarOptions{ExcludePatterns: patterns})
+		c, readErr := buildcontext.Read(".")
+		must(t, err, packErr, readErr)
+		var own bytes.Buffer
+		must(t, c.Update(nil).WriteTar(&own))
+		if got, want := entriesOf(t, &own, madeUp), entriesOf(t, dockers, ""); !slices.Equal(got, want) {
+			t.Errorf("with %q:\ngot  %q\nwant %q", rules, got, want)
+		}
+	}
+}
+
+func TestRead_LeavesUnusualFilesToDocker(t *testing.T) {
+	for name, create := range map[string]func() error{
+		"a hard link": func() error { return os.Link("a", "b") },
+		"a pipe":      func() error { return unix.Mkfifo("b", 0o600) },
+	} {
+		t.Chdir(t.TempDir())
+		write(t, "a", "")
+		must(t, os.Link("a", filepath.Join(t.TempDir(), "outside")))
+		_, err := buildcontext.Read(".")
+		must(t, err, create())
+		if _, err = buildcontext.Read("."); !errors.Is(err, buildcontext.ErrUnusual) {
+			t.Errorf("%s: got %v", name, err)
+		}
+	}
+}
+
+func TestUpdate_HasAnEditThatKeepsSizeAndTime(t *testing.T) {
+	t.Chdir(t.TempDir())
+	const files, size = 200, 20_000
+	fixed := time.Unix(1600000000, 5)
+	set := func(i int, letter string) {
+		name := fmt.Sprint("app/", i)
+		write(t, name, strings.Repeat(letter, size))
+		must(t, os.Chtimes(name, fixed, fixed))
+	}
+	for i := range files {
+		set(i, "a")
+	}
+	before, err := buildcontext.Read(".")
+	must(t, err)
+	set(77, "b")
+	after, err := buildcontext.Read(".")
+	must(t, err)
+	if u := before.Update(before.IDs()); u.Size != 0 {
+		t.Errorf("without an edit, %d bytes are sent", u.Size)
+	}
+	u := after.Update(before.IDs())
+	var sent bytes.Buffer
+	must(t, os.Remove("app/76"), os.Remove("app/78"), u.WriteTar(&sent)) // a file may vanish meanwhile
+	if !strings.Contains(sent.String(), strings.Repeat("b", size)) || u.Size > files*size/5 {
+		t.Errorf("%d of %d bytes are sent, or the edit is not among them", u.Size, files*size)
+	}
+}

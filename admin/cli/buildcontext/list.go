@@ -1,0 +1,88 @@
+package buildcontext
+
+import (
+	"archive/tar"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/moby/patternmatcher"
+
+	"skep/exec/buildspec"
+	"skep/store/plaintext"
+)
+
+// lister chooses the same entries as Docker's command line.
+type lister struct {
+	ignored *patternmatcher.PatternMatcher
+	entries []entry
+}
+
+// list returns the entries of a context, each directory before its content. They are not read yet.
+func list(dir string) ([]entry, error) {
+	text, err := plaintext.ReadFile(filepath.Join(dir, buildspec.IgnoreFile), buildspec.MaxDockerfile)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, err
+	}
+	patterns, err := buildspec.IgnorePatterns(text)
+	if err != nil {
+		return nil, err
+	}
+	var l lister
+	l.ignored, _ = patternmatcher.New(patterns) // they are checked
+	err = l.addBelow(dir, "", patternmatcher.MatchInfo{})
+	return l.entries, err
+}
+
+// addBelow adds the content of a directory. prefix is its path in the context with a slash, or empty for the top.
+func (l *lister) addBelow(dir, prefix string, parent patternmatcher.MatchInfo) error {
+	children, err := os.ReadDir(dir)
+	if err != nil {
+		return err
+	}
+	for _, child := range children {
+		e := entry{name: prefix + child.Name(), file: dir + string(filepath.Separator) + child.Name(), kind: child.Type()}
+		isIgnored, matched, err := l.ignored.MatchesUsingParentResults(e.name, parent)
+		switch {
+		case err != nil, e.kind == fs.ModeSocket:
+		case isIgnored && e.kind.IsDir() && l.hasException(e.name):
+			err = l.addExceptions(e, matched)
+		case isIgnored:
+		case e.kind.IsDir():
+			l.entries = append(l.entries, e)
+			err = l.addBelow(e.file, e.name+"/", matched)
+		case e.kind.IsRegular(), e.kind == fs.ModeSymlink:
+			l.entries = append(l.entries, e)
+		default:
+			err = ErrUnusual
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// hasException reports whether a pattern such as !dir/file names something in a directory.
+func (l *lister) hasException(dir string) bool {
+	return slices.ContainsFunc(l.ignored.Patterns(), func(p *patternmatcher.Pattern) bool {
+		return p.Exclusion() && strings.HasPrefix(filepath.ToSlash(p.String())+"/", dir+"/")
+	})
+}
+
+// addExceptions adds what is not ignored in an ignored directory. If there is something, the directory gets the
+// entry that a node would make up for it.
+func (l *lister) addExceptions(dir entry, matched patternmatcher.MatchInfo) error {
+	dir.header = &tar.Header{Name: dir.name, Typeflag: tar.TypeDir, Mode: 0o755, ModTime: time.Now()}
+	l.entries = append(l.entries, dir)
+	before := len(l.entries)
+	err := l.addBelow(dir.file, dir.name+"/", matched)
+	if len(l.entries) == before {
+		l.entries = l.entries[:before-1]
+	}
+	return err
+}
