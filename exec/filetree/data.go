@@ -106,7 +106,7 @@ func (m *merger) isCode(name string) bool {
 		return m.rules.IsBuilt(m.rules.IgnoredDir(name))
 	}
 	_, deletedInGit := slices.BinarySearch(m.deleted, name)
-	return m.tracked[name] || deletedInGit || m.isReplaced(name)
+	return m.tracked()[name] || deletedInGit || m.isReplaced(name)
 }
 
 // isReplaced reports whether the next version has a directory in the place of a file, or a file in the place of one of
@@ -119,7 +119,7 @@ func (m *merger) isReplaced(name string) bool {
 // mayBeData reports whether a file that is not known to be code has to stay. A folder that no task has written to follows
 // the checkout. But untracked files of its first copy are probably an earlier server's uploads, which a clone lacks.
 func (m *merger) mayBeData(name string, have Found) bool {
-	isUntracked := m.tracked != nil && !m.rules.Ignores(name, false)
+	isUntracked := m.tracked() != nil && !m.rules.Ignores(name, false)
 	return have.Imported && isUntracked || m.isWritten(".")
 }
 
@@ -165,11 +165,11 @@ func (m *merger) isTouched(name string) bool {
 // namesBelow returns the files that either version has below a directory.
 func (m *merger) namesBelow(dir string) []string {
 	if dir == "." {
-		return m.names
+		return m.names()
 	}
-	from, _ := slices.BinarySearch(m.names, dir+"/")
-	to, _ := slices.BinarySearch(m.names, dir+"0") // the character after the slash
-	return m.names[from:to]
+	from, _ := slices.BinarySearch(m.names(), dir+"/")
+	to, _ := slices.BinarySearch(m.names(), dir+"0") // the character after the slash
+	return m.names()[from:to]
 }
 
 // IsState reports whether the name of a file says that a program keeps its state in it.

@@ -3,7 +3,9 @@ package filetree
 import (
 	"archive/tar"
 	"bytes"
+	"cmp"
 	"compress/gzip"
+	"crypto/sha256"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -11,6 +13,7 @@ import (
 	"io/fs"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 )
 
@@ -28,11 +31,31 @@ type Manifest struct {
 	Ignore *Ignore `json:",omitzero"`
 	// LeftOut and Spared are from the [Change] that has brought the version. Only a node sets them.
 	LeftOut, Spared []string `json:",omitzero"`
+	// mixedTracked stands for Ignore.Tracked in the result of [Mixed], whose files do not fit those bits.
+	mixedTracked map[string]bool
+}
+
+// Mixed describes a volume whose updates have broken off. versions begins with the one that it had before them. Each
+// file counts as sent by the latest version whose content it has, and else by the last.
+func Mixed(versions []Manifest, v Volume) Manifest {
+	last := versions[len(versions)-1]
+	mixed := Manifest{Sums: last.arrived(), Ignore: last.Ignore, mixedTracked: map[string]bool{}}
+	for _, m := range versions {
+		maps.Copy(mixed.mixedTracked, m.tracked())
+		sums := m.arrived()
+		for _, name := range slices.AppendSeq(slices.Collect(maps.Keys(sums)), maps.Keys(mixed.Sums)) {
+			if sums[name] != mixed.Sums[name] && v.Look(name).Sum == sums[name] {
+				mixed.Sums[name] = sums[name]
+			}
+		}
+	}
+	maps.DeleteFunc(mixed.Sums, func(_, sum string) bool { return sum == "" })
+	return mixed
 }
 
 // arrived returns the sums of the files that were not left out.
 func (m Manifest) arrived() map[string]string {
-	sums := map[string]string{}
+	sums := make(map[string]string, len(m.Sums))
 	maps.Copy(sums, m.Sums)
 	for _, name := range m.LeftOut {
 		delete(sums, name)
@@ -42,7 +65,10 @@ func (m Manifest) arrived() map[string]string {
 
 // tracked returns the files that git tracked, or nil if that is not known.
 func (m Manifest) tracked() map[string]bool {
-	if m.Ignore == nil || len(m.Ignore.Tracked) != len(m.Sums)/8+1 {
+	if len(m.mixedTracked) > 0 {
+		return m.mixedTracked
+	}
+	if m.Ignore == nil || m.mixedTracked != nil || len(m.Ignore.Tracked) != len(m.Sums)/8+1 {
 		return nil
 	}
 	tracked := map[string]bool{}
@@ -54,7 +80,7 @@ func (m Manifest) tracked() map[string]bool {
 
 // NewManifest returns the manifest of these files.
 func NewManifest(files []File) Manifest {
-	m := Manifest{Sums: map[string]string{}}
+	m := Manifest{Sums: make(map[string]string, len(files))}
 	for _, f := range files {
 		m.Sums[f.Path] = f.Sum
 	}
@@ -63,18 +89,20 @@ func NewManifest(files []File) Manifest {
 
 // Version returns the version of the folder.
 func (m Manifest) Version() string {
-	files := make([]File, 0, len(m.Sums))
-	for name, sum := range m.Sums {
-		files = append(files, File{Path: name, Sum: sum})
+	h := sha256.New()
+	var line []byte
+	for _, name := range slices.Sorted(maps.Keys(m.Sums)) {
+		line = append(append(append(strconv.AppendQuote(line[:0], name), ' '), m.Sums[name]...), '\n')
+		h.Write(line)
 	}
-	return Version(files)
+	return fmt.Sprintf("%.16x", h.Sum(nil))
 }
 
 // Encode returns the manifest as gzipped JSON.
 func (m Manifest) Encode() []byte {
 	var b bytes.Buffer
-	w := gzip.NewWriter(&b)
-	_ = json.NewEncoder(w).Encode(m) // neither texts nor a buffer can fail
+	w, _ := gzip.NewWriterLevel(&b, gzip.BestSpeed) // the level is valid
+	_ = json.NewEncoder(w).Encode(m)                // neither texts nor a buffer can fail
 	_ = w.Close()
 	return b.Bytes()
 }
@@ -106,21 +134,42 @@ func (m Manifest) check(version string) error {
 // ManifestOf returns the manifest of a packed folder, which must have the given version. packed is nil for a folder
 // without files.
 func ManifestOf(packed []byte, version string) (Manifest, error) {
-	m := NewManifest(nil)
+	m, _, err := ManifestAndEdits(packed, version, nil)
+	return m, err
+}
+
+// ManifestAndEdits is [ManifestOf], and also returns a tree with all directories of the folder, and with the files that
+// isEdited chooses. There is none if isEdited is nil.
+func ManifestAndEdits(packed []byte, version string, isEdited func(name, sum string) bool) (m Manifest, edits []byte, _ error) {
+	m = NewManifest(nil)
 	if packed == nil {
-		return m, m.check(version)
+		return m, nil, m.check(version)
 	}
-	err := eachEntry(packed, &Usage{}, func(h *tar.Header, content io.Reader, first bool) (err error) {
-		if rules, sent := h.PAXRecords[IgnoreRecord]; sent && first {
-			return json.Unmarshal([]byte(rules), &m.Ignore)
+	var tree, content bytes.Buffer
+	zipped, _ := gzip.NewWriterLevel(&tree, gzip.BestSpeed) // the level is valid
+	w := tar.NewWriter(zipped)
+	err := eachEntry(packed, &Usage{}, func(h *tar.Header, data io.Reader, first bool) (err error) {
+		content.Reset()
+		switch rules, hasRules := h.PAXRecords[IgnoreRecord]; {
+		case hasRules && first:
+			err = json.Unmarshal([]byte(rules), &m.Ignore)
+		case h.Typeflag == tar.TypeSymlink:
+			m.Sums[pathOf(h)], err = Sum(h.FileInfo().Mode(), strings.NewReader(h.Linkname))
+		case h.Typeflag != tar.TypeDir:
+			if isEdited != nil {
+				data = io.TeeReader(data, &content)
+			}
+			m.Sums[pathOf(h)], err = Sum(h.FileInfo().Mode(), data)
 		}
-		if h.Typeflag == tar.TypeSymlink {
-			content = strings.NewReader(h.Linkname)
+		if err != nil || isEdited == nil || !first && h.Typeflag != tar.TypeDir && !isEdited(pathOf(h), m.Sums[pathOf(h)]) {
+			return err
 		}
-		if h.Typeflag != tar.TypeDir {
-			m.Sums[pathOf(h)], err = Sum(h.FileInfo().Mode(), content)
+		err = w.WriteHeader(&tar.Header{Typeflag: h.Typeflag, Name: h.Name, Linkname: h.Linkname, Size: h.Size, Mode: h.Mode, Uid: h.Uid, Gid: h.Gid})
+		if err == nil {
+			_, err = w.Write(content.Bytes())
 		}
 		return err
 	})
-	return m, errors.Join(err, m.check(version))
+	err = cmp.Or(errors.Join(err, m.check(version)), w.Close(), zipped.Close())
+	return m, tree.Bytes(), err
 }

@@ -3,10 +3,10 @@ package filetree
 import (
 	"cmp"
 	"iter"
-	"maps"
 	"path"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 )
 
@@ -105,33 +105,27 @@ func SparedWarning(folder string, spared []string) string {
 // Merge decides how a volume that was last given base gets to next.
 func Merge(base, next Manifest, v Volume) Change {
 	m := merger{
-		sent: base.arrived(), next: next.Sums, volume: v, filledDirs: map[string]bool{},
+		sent: base.arrived(), next: next.Sums, volume: v, filledDirs: sync.OnceValue(next.filledDirs),
 		rules: cmp.Or(next.Ignore, base.Ignore).Rules(), wasIgnored: base.Ignore.Matcher(),
-		tracked: base.tracked(), writtenDirs: map[string]bool{}, dataDirs: map[string]bool{}, databaseDirs: map[string]bool{},
+		tracked: sync.OnceValue(base.tracked), writtenDirs: map[string]bool{}, dataDirs: map[string]bool{}, databaseDirs: map[string]bool{},
 		change: Change{Guarded: true},
 	}
 	if next.Ignore != nil {
 		m.deleted = slices.Sorted(slices.Values(next.Ignore.Deleted))
 		m.recallBuilt(next.Ignore.Created)
 	}
-	nextTracked := next.tracked()
-	for name := range next.Sums {
-		if nextTracked[name] || IsPlaceholder(name) || mayBeCache(name) {
-			continue
-		}
-		for dir := range Parents(name) {
-			m.filledDirs[dir] = true
-		}
-	}
-	names := slices.AppendSeq(slices.Collect(maps.Keys(m.sent)), maps.Keys(next.Sums))
-	slices.Sort(names)
-	m.names = slices.Compact(names)
-	for _, name := range m.names {
+	m.names = sync.OnceValue(func() []string { return slices.Sorted(m.eachName) })
+	var edited []string
+	for name := range m.eachName {
 		if MarksDatabase(name) {
 			m.databaseDirs[m.rules.IgnoredDir(name)] = true
 		}
+		if m.sent[name] != m.next[name] || m.wasIgnored(name, false) {
+			edited = append(edited, name)
+		}
 	}
-	for _, name := range m.names {
+	slices.Sort(edited)
+	for _, name := range edited {
 		m.judge(name)
 	}
 	c := &m.change
@@ -150,6 +144,20 @@ func Merge(base, next Manifest, v Volume) Change {
 	return m.change
 }
 
+// filledDirs returns the directories in which a version has more than a fresh clone may have.
+func (m Manifest) filledDirs() map[string]bool {
+	dirs, tracked := map[string]bool{}, m.tracked()
+	for name := range m.Sums {
+		if tracked[name] || IsPlaceholder(name) || mayBeCache(name) {
+			continue
+		}
+		for dir := range Parents(name) {
+			dirs[dir] = true
+		}
+	}
+	return dirs
+}
+
 // Parents returns the directories that contain a relative path, the innermost first and without ".".
 func Parents(name string) iter.Seq[string] {
 	return func(yield func(string) bool) {
@@ -162,15 +170,16 @@ func Parents(name string) iter.Seq[string] {
 type merger struct {
 	// sent has the sums of the files that the last version has put into the volume, and next those of the next version.
 	sent, next map[string]string
-	// names are the paths of both, sorted.
-	names []string
-	// filledDirs are the directories in which the next version has more than a fresh clone may have.
-	filledDirs map[string]bool
+	// names are the paths of both, sorted. Like the other functions it takes time for each file, and most merges do
+	// without it.
+	names func() []string
+	// filledDirs are those of the next version.
+	filledDirs func() map[string]bool
 	rules      *Rules
 	// wasIgnored has the rules of the last version.
 	wasIgnored Matcher
 	// tracked has the files of the last version that git tracked, and is nil if that is not known.
-	tracked map[string]bool
+	tracked func() map[string]bool
 	// deleted is [Ignore.Deleted] of the next version, sorted.
 	deleted []string
 	volume  Volume
@@ -181,6 +190,20 @@ type merger struct {
 	change                Change
 }
 
+// eachName yields the paths of both versions, each once.
+func (m *merger) eachName(yield func(string) bool) {
+	for name := range m.sent {
+		if !yield(name) {
+			return
+		}
+	}
+	for name := range m.next {
+		if _, wasSent := m.sent[name]; !wasSent && !yield(name) {
+			return
+		}
+	}
+}
+
 // isAsSent reports whether no task has made, changed or removed a file, whose sum in the last version is was.
 func (f Found) isAsSent(was string) bool { return f.Sum == was || f.Sent != "" && f.Sum == f.Sent }
 
@@ -188,9 +211,6 @@ func (f Found) isAsSent(was string) bool { return f.Sum == was || f.Sent != "" &
 func (m *merger) judge(name string) {
 	was, want := m.sent[name], m.next[name]
 	wasIgnored := m.wasIgnored(name, false)
-	if was == want && !wasIgnored {
-		return
-	}
 	ignored := m.rules.Ignores(name, false)
 	if !ignored && wasIgnored {
 		was = "" // it may have been left out so far
@@ -261,7 +281,7 @@ func (m *merger) lackedPath(name string) string {
 		if !m.rules.Ignores(dir, true) {
 			break
 		}
-		if m.filledDirs[dir] {
+		if m.filledDirs()[dir] {
 			return ""
 		}
 		lacked = dir

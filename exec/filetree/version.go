@@ -8,12 +8,12 @@ package filetree
 // put into the volume by a deploy.
 
 import (
-	"cmp"
 	"crypto/sha256"
-	"fmt"
+	"encoding/hex"
 	"io"
 	"io/fs"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 )
@@ -36,7 +36,7 @@ func Sum(mode fs.FileMode, content io.Reader) (string, error) {
 	}
 	h := sha256.New()
 	err := Copy(h, content)
-	return fmt.Sprintf("%o-%.16x", uint32(counted), h.Sum(nil)), err
+	return strconv.FormatUint(uint64(counted), 8) + "-" + hex.EncodeToString(h.Sum(nil)[:16]), err
 }
 
 // SameContent reports whether two results of [Sum] are for the same content, whatever the modes are.
@@ -51,13 +51,7 @@ func IsExecutable(sum string) bool {
 }
 
 // Version returns the version of a folder with these files, in any order.
-func Version(files []File) string {
-	h := sha256.New()
-	for _, f := range slices.SortedFunc(slices.Values(files), func(a, b File) int { return cmp.Compare(a.Path, b.Path) }) {
-		_, _ = fmt.Fprintf(h, "%q %s\n", f.Path, f.Sum) // writing to a hash cannot fail
-	}
-	return fmt.Sprintf("%.16x", h.Sum(nil))
-}
+func Version(files []File) string { return NewManifest(files).Version() }
 
 // VersionTarget returns the target path under which a service's secrets carry the files for a volume. The node unpacks
 // them into the volume, so no container has this path.

@@ -48,7 +48,8 @@ func (p *Progress) show() {
 	p.last, p.shown = time.Now(), true
 	text := fmt.Sprintf("%s: %d MiB", p.label, p.count>>20)
 	if p.total > 0 {
-		text = fmt.Sprintf("%s: %d of %d MiB, %d%%", p.label, p.count>>20, p.total>>20, p.count*100/p.total)
+		total := max(p.total, p.count) // it may be an estimate
+		text = fmt.Sprintf("%s: %d of %d MiB, %d%%", p.label, p.count>>20, total>>20, p.count*100/total)
 	}
 	if p.terminal {
 		_, _ = fmt.Fprint(p.out, "\r"+text)

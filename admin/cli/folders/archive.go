@@ -2,6 +2,7 @@ package folders
 
 import (
 	"archive/tar"
+	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -16,6 +17,7 @@ import (
 	"syscall"
 	"time"
 
+	"skep/admin/cli/localfiles"
 	"skep/admin/mounts"
 	"skep/exec/filetree"
 )
@@ -66,6 +68,8 @@ type archive struct {
 	belowTop bool
 	// amend changes each entry. It may be nil.
 	amend func(*tar.Header)
+	// snapshot may be nil.
+	snapshot *snapshot
 }
 
 func isGit(rel string, _ bool) bool { return path.Base(rel) == ".git" }
@@ -80,8 +84,12 @@ func (a archive) walk(visit func(h *tar.Header, file string) error) error {
 	if err != nil {
 		return err
 	}
-	err = filepath.WalkDir(root, func(file string, d fs.DirEntry, err error) error {
-		rel := mounts.Below(file, root)
+	tree := snapshotFS{snapshot: a.snapshot, root: root}
+	err = fs.WalkDir(tree, ".", func(rel string, d fs.DirEntry, err error) error {
+		file := tree.path(rel)
+		if rel == "." {
+			rel = ""
+		}
 		supportedType := d != nil && (d.IsDir() || d.Type().IsRegular() || d.Type() == fs.ModeSymlink)
 		if err != nil || !supportedType {
 			return err
@@ -185,7 +193,10 @@ func (a archive) each(visit func(h *tar.Header, content io.Reader) error) error 
 		if file == "" {
 			return visit(withRules(h), strings.NewReader(h.Linkname))
 		}
-		f, err := openFile(file)
+		if data, ok := a.snapshot.content(file); ok {
+			return visit(withRules(h), bytes.NewReader(data))
+		}
+		f, err := localfiles.Open(file)
 		if err != nil {
 			return err
 		}
@@ -196,11 +207,6 @@ func (a archive) each(visit func(h *tar.Header, content io.Reader) error) error 
 		}
 		return err
 	})
-}
-
-// openFile opens a regular file. Without the flag, Go takes four more system calls to find that it cannot poll the file.
-func openFile(name string) (*os.File, error) {
-	return os.OpenFile(name, os.O_RDONLY|syscall.O_NONBLOCK, 0)
 }
 
 func errChanged(name string) error {

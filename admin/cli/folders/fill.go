@@ -163,8 +163,9 @@ func (f filler) upload(ctx context.Context, v *volume) error {
 	if v.size.files > 0 {
 		fmt.Fprintln(f.out.Out(), apiclient.Printable(fmt.Sprintf("Copying %s to volume %s on %s", v.Key, v.Name, home)))
 	}
+	const tarOverhead = 768 // a header, and on average half a block of padding
 	content := v.content.reader()
-	progress := apiclient.NewProgress(f.out, "Sent", v.size.bytes)
+	progress := apiclient.NewProgress(f.out, "Sent", v.size.bytes+tarOverhead*int64(v.size.entries))
 	defer content.Close()
 	filled, err := apiclient.VolumeFiles{APIClient: f.client}.Fill(ctx, v.Name, progress.Reader(content))
 	progress.End()

@@ -2,11 +2,13 @@ package folders
 
 import (
 	"archive/tar"
+	"bytes"
 	"io/fs"
 	"path"
 	"strings"
 	"time"
 
+	"skep/admin/cli/localfiles"
 	"skep/exec/filetree"
 )
 
@@ -56,13 +58,23 @@ func (a archive) list() (listing, error) {
 	if err != nil || !(filetree.Usage{Size: size, Entries: l.entries + 1}).Fits() {
 		return l, err
 	}
-	var files []filetree.File
-	for i := range l.files {
-		f := &l.files[i]
-		if f.Sum, err = f.sum(); err != nil {
-			return l, err
+	err = localfiles.Each(l.files, func(f *localFile) (err error) {
+		if f.onDisk != "" {
+			a.snapshot.load(f.onDisk, f.Size)
 		}
-		files = append(files, f.File)
+		if data, ok := a.snapshot.content(f.onDisk); ok {
+			f.Sum, err = filetree.Sum(f.mode, bytes.NewReader(data))
+		} else {
+			f.Sum, err = f.sum()
+		}
+		return err
+	})
+	if err != nil {
+		return l, err
+	}
+	files := make([]filetree.File, len(l.files))
+	for i, f := range l.files {
+		files[i] = f.File
 	}
 	l.version = filetree.Version(files)
 	return l, nil
@@ -76,7 +88,7 @@ func (f localFile) sum() (string, error) {
 	case f.onDisk == "":
 		return filetree.Sum(f.mode, strings.NewReader(f.link))
 	}
-	content, err := openFile(f.onDisk)
+	content, err := localfiles.Open(f.onDisk)
 	if err != nil {
 		return "", err
 	}

@@ -9,6 +9,8 @@ import (
 
 	"github.com/docker/go-units"
 	"github.com/dustin/go-humanize/english"
+
+	"skep/admin/cli/localfiles"
 )
 
 // totals summarises an archive, for the checks of its size and for messages. files counts the regular files, and
@@ -22,28 +24,39 @@ type totals struct {
 }
 
 type sizedFile struct {
-	path string
-	size int64
+	path             string
+	size             int64
+	isOfOpenDatabase bool
 }
 
 // measure returns the totals of the archive. It also opens each file, so that an unreadable one is reported before
 // anything is deployed.
 func (a archive) measure() (t totals, _ error) {
+	var files []sizedFile
 	err := a.walk(func(h *tar.Header, file string) error {
-		t.entries++
-		if file == "" {
-			return nil
+		if t.entries++; file != "" {
+			files = append(files, sizedFile{path: file, size: h.Size})
+			t.add(totals{bytes: h.Size, files: 1, largest: files[len(files)-1:]})
 		}
-		t.add(totals{bytes: h.Size, files: 1, largest: []sizedFile{{file, h.Size}}})
-		f, err := openFile(file)
+		return nil
+	})
+	if err != nil {
+		return t, err
+	}
+	err = localfiles.Each(files, func(file *sizedFile) error {
+		f, err := localfiles.Open(file.path)
 		if err != nil {
 			return err
 		}
-		if isOfOpenDatabase(f, h.Size) {
-			t.openDatabase = file
-		}
+		file.isOfOpenDatabase = isOfOpenDatabase(f, file.size)
+		a.snapshot.keep(f, file.size)
 		return f.Close()
 	})
+	for _, file := range files {
+		if file.isOfOpenDatabase {
+			t.openDatabase = file.path
+		}
+	}
 	return t, err
 }
 

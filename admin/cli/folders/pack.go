@@ -6,7 +6,6 @@ import (
 	"cmp"
 	"compress/gzip"
 	"crypto/sha256"
-	"encoding/binary"
 	"fmt"
 	"io"
 	"runtime"
@@ -19,23 +18,13 @@ import (
 )
 
 // A deploy sends only the parts that the swarm lacks. But in one compressed stream, an edit changes all later bytes. So
-// a large tar is cut into sections, between entries that are chosen by their names, and each is compressed by itself.
-// An edit then changes one section, and rarely its neighbours. Joined, the sections are a valid gzip file.
+// each section of the tar ([filetree.Cutter]) is compressed by itself. Joined, they are a valid gzip file.
 
 const (
-	// A section has at least leastSection bytes of the tar, and on average meanSection more.
 	leastSection = 512 << 10
-	meanSection  = 512 << 10
 	// mostParts is how many full parts a service may have.
 	mostParts = filetree.MaxPacked / filetree.PartSize
 )
-
-// endsSection reports whether a section that has a size ends with an entry. The chance grows with the entry's size.
-func endsSection(h *tar.Header, size int) bool {
-	const header = 512
-	sum := sha256.Sum256([]byte(h.Name))
-	return size >= leastSection && int64(binary.BigEndian.Uint32(sum[:])%meanSection) < header+h.Size
-}
 
 // pack returns the data of the archive's parts, and the version of the files that are in them.
 func (a archive) pack() (data [][]byte, version string, _ error) {
@@ -52,7 +41,7 @@ func (a archive) pack() (data [][]byte, version string, _ error) {
 		plain.Reset()
 		compressing.Go(func() error { return compress(section, content, "") })
 	}
-	w := tar.NewWriter(&plain)
+	w, cutter := tar.NewWriter(&plain), filetree.Cutter{Least: leastSection}
 	err := a.each(func(h *tar.Header, content io.Reader) error {
 		if err := w.WriteHeader(h); err != nil || h.Typeflag == tar.TypeDir {
 			return err
@@ -62,7 +51,7 @@ func (a archive) pack() (data [][]byte, version string, _ error) {
 		}
 		sum, err := filetree.Sum(h.FileInfo().Mode(), content)
 		files = append(files, filetree.File{Path: strings.TrimPrefix(h.Name, filetree.Top+"/"), Sum: sum})
-		if err == nil && endsSection(h, plain.Len()) && w.Flush() == nil { // it fails for a short file, which each reports
+		if err == nil && cutter.Ends(h) && w.Flush() == nil { // it fails for a short file, which each reports
 			cut()
 		}
 		return err

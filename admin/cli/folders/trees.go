@@ -53,7 +53,7 @@ func packTrees(in mounts.Input, paths []*mounts.Path, p parts) error {
 // pack sets the parts of one mount. If the service already has the same files, it keeps its secrets, and so is not
 // restarted.
 func (t treePacker) pack(m *mounts.Path) error {
-	asHere := archive{source: m.Source, top: filetree.Top, hollow: placesOf(m.Inner, m.Source), timeless: true, skip: isGit}
+	asHere := archive{source: m.Source, top: filetree.Top, hollow: placesOf(m.Inner, m.Source), timeless: true, skip: isGit, snapshot: &snapshot{}}
 	size, err := asHere.measure()
 	if err != nil {
 		return err

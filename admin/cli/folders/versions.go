@@ -126,6 +126,7 @@ func (v *volume) warnOfSpared(in mounts.Input) {
 // list chooses the files of this machine's version.
 func (v *volume) list(in mounts.Input) {
 	v.travelling = v.content
+	v.travelling.snapshot = &snapshot{}
 	v.travelling.ignore, v.rulesErr = readIgnore(v.Source, in.Checkout.Dir, v.File)
 	v.here, v.obstacle = v.travelling.list()
 	if v.here.version == "" { // it is too large or unreadable, perhaps only because of uploads or a database

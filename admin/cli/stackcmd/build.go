@@ -17,6 +17,7 @@ import (
 	"github.com/moby/moby/client"
 	"github.com/spf13/cobra"
 
+	"skep/admin/cli/apiclient"
 	"skep/exec/buildspec"
 )
 
@@ -92,10 +93,13 @@ func (c buildClient) ImageBuild(ctx context.Context, mainContext io.Reader, o cl
 	o.Dockerfile = changed.dockerfileName
 	for {
 		update, size := changed.input()
+		progress := apiclient.NewProgress(c.flags, "Sent", size)
 		if !o.SuppressOutput {
 			fmt.Fprintln(c.flags.Out(), "Sending build context to Docker daemon ", units.HumanSize(float64(size)))
+			update.Data = readCloser{progress.Reader(update.Data), update.Data.(io.Closer)}
 		}
 		result, err := c.send(ctx, secrets, update, o)
+		progress.End()
 		if isOutdated := errdefs.IsConflict(err) && len(changed.present) > 0; !isOutdated {
 			return result, err
 		}

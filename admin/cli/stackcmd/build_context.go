@@ -98,9 +98,11 @@ func (c *changedContext) input() (_ buildspec.Input, size int64) {
 	if c.isCompressed {
 		archive, _ = build.Compress(r) // it reports errors to the reader
 	}
-	data := struct {
-		io.Reader
-		io.Closer
-	}{io.MultiReader(bytes.NewReader(append(start, '\n')), archive), archive}
+	data := readCloser{io.MultiReader(bytes.NewReader(append(start, '\n')), archive), archive}
 	return buildspec.Input{Kind: buildspec.ContextUpdate, Name: c.name, Data: data}, update.Size
+}
+
+type readCloser struct {
+	io.Reader
+	io.Closer
 }

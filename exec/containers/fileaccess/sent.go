@@ -153,10 +153,15 @@ func (v opened) keepEncoded(version string, manifest []byte) error {
 	return durable.ReplaceVolatile(v.manifestPath(version), manifest)
 }
 
-// base returns what the volume was last given, as far as that is known.
-func (v opened) base(ctx context.Context) (filetree.Manifest, error) {
-	given := v.given().Given
-	if m, known := v.manifest(given); known || given == "" {
+// base returns what the volume was last given, as far as that is known, for a merge with the version next.
+func (v opened) base(ctx context.Context, next string) (filetree.Manifest, error) {
+	given, begun := v.given().Given, v.begun()
+	// A merge finishes its own version's update by itself.
+	if isMixed := slices.ContainsFunc(begun, func(version string) bool { return version != next }); isMixed {
+		if m, known := v.mixed(begun); known {
+			return m, nil
+		}
+	} else if m, known := v.manifest(given); known || given == "" {
 		return m, nil
 	}
 	files, present, err := survey(ctx, v.Root)

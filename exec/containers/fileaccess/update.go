@@ -52,7 +52,7 @@ func (f *Files) update(ctx context.Context, g volumes.Grant, version string, pac
 		return err
 	}
 	return f.with(ctx, g.Name, true, func(v opened) error {
-		if v.given().Given == version {
+		if v.has(version) {
 			return nil
 		}
 		staging := f.Volumes.Staging(g.Name)
@@ -79,7 +79,7 @@ func (f *Files) update(ctx context.Context, g volumes.Grant, version string, pac
 
 // update unpacks the edited files into the directory staging, and then renames them into the volume. They
 // are on the disk before the volume is touched, so a full disk changes nothing. After a crash among the renames, the
-// task's next start makes the remaining ones.
+// next start of a task makes the remaining ones, or undoes them (begun.go).
 func (v opened) update(staging string, p *plan) error {
 	if err := v.keepEncoded(p.version, p.manifest); err != nil || len(p.expected.Conflicts) > 0 {
 		return err
@@ -118,6 +118,9 @@ func (v opened) commit(tree string, p *plan, change filetree.Change) error {
 	}
 	defer root.Close()
 	u := update{root: root, tree: tree, first: p.packed != nil && v.isNew(), ignored: p.next.Ignore.Matcher()}
+	if err = v.noteBegun(p.version); err != nil {
+		return err
+	}
 	if err = u.apply(change); err != nil {
 		return err
 	}

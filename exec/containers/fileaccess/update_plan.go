@@ -8,6 +8,7 @@ import (
 	"os"
 	"reflect"
 	"slices"
+	"sync"
 	"time"
 
 	"skep/exec/filetree"
@@ -31,6 +32,8 @@ type plan struct {
 	given  filetree.State
 	base   filetree.Manifest
 	stored []byte
+	// begun are the versions of the volume's unfinished updates.
+	begun []string
 	// next is own with the inherited files.
 	next      filetree.Manifest
 	inherited []string
@@ -50,7 +53,7 @@ func (f *Files) Prepare(ctx context.Context, g volumes.Grant, version string, pa
 	defer cancel()
 	var p *plan
 	_ = f.with(ctx, g.Name, false, func(v opened) (err error) { // without a plan the update makes one, and reports the error
-		if v.given().Given != version {
+		if !v.has(version) {
 			p, err = v.plan(ctx, version, packed)
 		}
 		return err
@@ -59,13 +62,19 @@ func (f *Files) Prepare(ctx context.Context, g volumes.Grant, version string, pa
 }
 
 func (v opened) plan(ctx context.Context, version string, packed []byte) (_ *plan, err error) {
-	p := &plan{version: version, packed: packed, given: v.given()}
+	p := &plan{version: version, packed: packed, given: v.given(), begun: v.begun(), staged: map[string]string{}}
 	p.stored, _ = os.ReadFile(v.manifestPath(p.given.Given)) // before base reads it, so that a change in between shows
-	if p.own, err = filetree.ManifestOf(packed, version); err != nil {
-		return nil, fmt.Errorf("read the service's secrets: %w; deploy the service again with 'skep stack deploy'", err)
-	}
-	if p.base, err = v.base(ctx); err != nil {
+	if p.base, err = v.base(ctx, version); err != nil {
 		return nil, err
+	}
+	var marks sync.WaitGroup
+	defer marks.Wait()
+	marks.Go(func() {
+		ignored := p.base.Ignore.Matcher()
+		p.unmarked = slices.DeleteFunc(unmarked(v.Root, maps.Keys(p.base.Sums)), func(name string) bool { return ignored(name, false) })
+	})
+	if err = p.read(); err != nil {
+		return nil, fmt.Errorf("read the service's secrets: %w; deploy the service again with 'skep stack deploy'", err)
 	}
 	if p.next, p.inherited, err = v.withInherited(ctx, p.own, version); err != nil {
 		return nil, err
@@ -74,30 +83,25 @@ func (v opened) plan(ctx context.Context, version string, packed []byte) (_ *pla
 	p.own.LeftOut = p.expected.LeftOut
 	p.own.Spared = p.expected.Spared
 	p.manifest = p.own.Encode()
-	if len(p.expected.Conflicts) > 0 {
-		return p, nil
-	}
-	ignored := p.base.Ignore.Matcher()
-	p.unmarked = slices.DeleteFunc(unmarked(v.Root, maps.Keys(p.base.Sums)), func(name string) bool { return ignored(name, false) })
-	if err = p.stageEdits(); err != nil {
-		return nil, err
+	if slices.ContainsFunc(p.expected.Place, p.lacks) { // such as a file that is no longer ignored
+		p.stageAll()
 	}
 	return p, nil
 }
 
-// stageEdits chooses the excerpt.
-func (p *plan) stageEdits() (err error) {
-	if isMostlyNew := 2*len(p.expected.Place) >= len(p.own.Sums); isMostlyNew {
+// read describes the archive, and takes the files that differ from the base for the excerpt.
+func (p *plan) read() (err error) {
+	if len(p.base.Sums) == 0 {
+		p.own, err = filetree.ManifestOf(p.packed, p.version)
 		p.stageAll()
-		return nil
+		return err
 	}
-	p.staged = map[string]string{}
-	for _, name := range p.expected.Place {
-		if sum := p.own.Sums[name]; sum != "" { // or it is inherited
+	p.own, p.excerpt, err = filetree.ManifestAndEdits(p.packed, p.version, func(name, sum string) bool {
+		if sum != p.base.Sums[name] {
 			p.staged[name] = sum
 		}
-	}
-	p.excerpt, err = filetree.Excerpt(p.packed, func(name string) bool { return p.staged[name] != "" })
+		return sum != p.base.Sums[name]
+	})
 	return err
 }
 
@@ -110,7 +114,7 @@ func (p *plan) lacks(name string) bool { return p.staged[name] != p.own.Sums[nam
 func (v opened) holds(ctx context.Context, p *plan) bool {
 	given := v.given()
 	stored, err := os.ReadFile(v.manifestPath(given.Given))
-	if err != nil || given.Given != p.given.Given || !given.Since.Equal(p.given.Since) || !bytes.Equal(stored, p.stored) {
+	if err != nil || given.Given != p.given.Given || !given.Since.Equal(p.given.Since) || !bytes.Equal(stored, p.stored) || !slices.Equal(v.begun(), p.begun) {
 		return false
 	}
 	next, inherited, err := v.withInherited(ctx, p.own, p.version)

@@ -85,3 +85,48 @@ func TestUpdate_MarksTheFilesThatATaskHasReplaced(t *testing.T) {
 	three := two.with(folder{"lib/1": "3", "lib/2": "3"})
 	s.update(three, three.with(folder{"log": "x"}))
 }
+
+// interrupt leaves the volume as an update does that has reached all files but some.
+func (s site) interrupt(to folder, missed ...string) {
+	s.t.Helper()
+	const attr = "user.skep.folder"
+	given, aside := make([]byte, 128), s.t.TempDir()
+	n, err := syscall.Getxattr(s.dir, attr, given)
+	s.must(err)
+	for _, name := range missed {
+		_ = os.Link(filepath.Join(s.dir, name), filepath.Join(aside, name)) // a new file is missing
+	}
+	s.update(to, to)
+	for _, name := range missed {
+		_ = os.Remove(filepath.Join(s.dir, name))
+		_ = os.Rename(filepath.Join(aside, name), filepath.Join(s.dir, name))
+	}
+	s.must(syscall.Setxattr(s.dir, attr, given[:n], 0))
+}
+
+func TestUpdate_MakesUpForOneThatBrokeOff(t *testing.T) {
+	one := unedited().with(folder{"a": "1", "b": "1", "c": "1", "dropped": "1", "dropped late": "1"})
+	two := one.with(folder{"a": "2", "b": "2", "c": "2", "new": "2", "new late": "2", "dropped": gone, "dropped late": gone})
+	three := two.with(folder{"a": "1", "c": "3"})
+	for name, next := range map[string]folder{"a rollback": one, "the same version": two, "another version": three} {
+		for _, hasManifests := range []bool{true, false} {
+			t.Run(fmt.Sprint(name, ", manifests: ", hasManifests), func(t *testing.T) {
+				s, next := newSite(t, one), next
+				s.interrupt(two, "b", "c", "new late", "dropped late")
+				s.write(folder{"upload": "x"})
+				if !hasManifests { // as on a standby
+					s.must(os.RemoveAll(filepath.Join(s.files.Volumes.Staging("data"), "manifests")))
+				}
+				s.must(s.prepare(next)(t.Context()))
+				if !hasManifests { // a file that no version is known to have dropped may be data, and stays
+					next = read(t, s.dir).with(next)
+				}
+				s.has(next.with(folder{"upload": "x"}))
+			})
+		}
+	}
+	s := newSite(t, one)
+	s.interrupt(two, "b", "c")
+	s.interrupt(three, "a", "b")
+	s.update(one, one)
+}

@@ -166,7 +166,7 @@ func (v opened) tryMerge(ctx context.Context, q filetree.Question) (_ *filetree.
 	} else if !known {
 		return nil, nil
 	}
-	base, err := v.base(ctx)
+	base, err := v.base(ctx, q.Version)
 	if err != nil {
 		return nil, err
 	}
