@@ -14,6 +14,7 @@ import (
 	"iter"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync"
 
 	"github.com/containerd/errdefs"
@@ -58,6 +59,10 @@ func (s *Store) path(d digest.Digest) (string, error) {
 
 // Check returns an error unless d is a valid SHA-256 digest.
 func Check(d digest.Digest) error {
+	// Each sweep checks all names in the store, and the library's regular expression would take most of its time.
+	if hex, ok := strings.CutPrefix(string(d), "sha256:"); ok && len(hex) == digest.SHA256.Size()*2 && strings.Trim(hex, "0123456789abcdef") == "" {
+		return nil
+	}
 	if err := d.Validate(); err != nil {
 		return fmt.Errorf("digest %.100q: %w: %w", string(d), err, errdefs.ErrInvalidArgument)
 	}
@@ -154,11 +159,20 @@ func (s *Store) All() iter.Seq2[digest.Digest, int64] {
 }
 
 // Digests is [Store.All] without the sizes, which cost a system call each.
-func (s *Store) Digests() iter.Seq[digest.Digest] {
+func (s *Store) Digests() iter.Seq[digest.Digest] { return DigestsIn(s.blobs()) }
+
+// DigestsIn returns the digests after which the entries of a directory are named, in any order. A directory that cannot
+// be read has none.
+func DigestsIn(dir string) iter.Seq[digest.Digest] {
 	return func(yield func(digest.Digest) bool) {
-		entries, _ := os.ReadDir(s.blobs()) // a directory that cannot be read has no blobs to remove
-		for _, e := range entries {
-			if d := digest.NewDigestFromEncoded(digest.SHA256, e.Name()); Check(d) == nil && !yield(d) {
+		f, err := os.Open(dir)
+		if err != nil {
+			return
+		}
+		names, _ := f.Readdirnames(-1)
+		_ = f.Close()
+		for _, name := range names {
+			if d := digest.Digest("sha256:" + name); Check(d) == nil && !yield(d) {
 				return
 			}
 		}

@@ -65,7 +65,7 @@ func (w *Workspace) AddLayer(ctx context.Context, write func(io.Writer) error) (
 	z, _ := pgzip.NewWriterLevel(sink, layerLevel) // the level is valid
 	defer z.Close()
 	diffID := digest.SHA256.Digester()
-	early := startEarlyUnpack(ctx, w.s.layers)
+	early := startEarlyUnpack(ctx, w.s.layers, earlyLimit(w.s.config.Dir))
 	err = write(io.MultiWriter(m, z, diffID.Hash(), early))
 	staged := early.finish(err)
 	if err != nil {

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/opencontainers/go-digest"
+	"golang.org/x/sys/unix"
 
 	"skep/exec/layers"
 )
@@ -56,8 +57,13 @@ func TestAddLayer_StoresATarTwiceThatBeginsLikeBzip2(t *testing.T) {
 	}
 }
 
-func TestAddLayer_DoesNotUnpackALargeLayerThatTheStoreHas(t *testing.T) {
+func TestAddLayer_OnASmallDiskDoesNotUnpackALargeLayerThatTheStoreHas(t *testing.T) {
 	n := open(t)
+	if err := unix.Mount("tmpfs", n.dir, "tmpfs", 0, "size=600m"); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = unix.Unmount(n.dir, unix.MNT_DETACH) })
+	n.reopen(t)
 	w := n.Workspace()
 	defer w.Close()
 	plain := tarOf(t, file{name: "large", body: strings.Repeat("x", 80<<20)})

@@ -148,20 +148,7 @@ func (s *Store) Info(diffID digest.Digest) (Info, error) {
 }
 
 // All yields the diffIDs of all unpacked layers.
-func (s *Store) All() iter.Seq[digest.Digest] {
-	return func(yield func(digest.Digest) bool) {
-		entries, err := os.ReadDir(s.layers())
-		if err != nil {
-			return
-		}
-		for _, e := range entries {
-			d := digest.NewDigestFromEncoded(digest.SHA256, e.Name())
-			if content.Check(d) == nil && !yield(d) {
-				return
-			}
-		}
-	}
-}
+func (s *Store) All() iter.Seq[digest.Digest] { return content.DigestsIn(s.layers()) }
 
 // Make adds a layer unless the store has it. While one caller fills it, the others wait; if
 // that one fails, the next tries. fill gets the layer's empty root directory, owned by root

@@ -83,7 +83,35 @@ func (w *writer) add(h *tar.Header, content io.Reader) error {
 		return err
 	}
 	defer parent.Close()
+	if h.Typeflag == tar.TypeReg {
+		// Most files are new. Nobody can have replaced one that we hold open since its creation, so it needs none of
+		// the checks of replace, which take most of the time of a small file.
+		fd, err := unix.Openat(int(parent.Fd()), path.Base(name), unix.O_WRONLY|unix.O_CREAT|unix.O_EXCL|unix.O_CLOEXEC, 0o600)
+		if err == nil {
+			return named("write", name, fillNew(os.NewFile(uintptr(fd), name), h, content))
+		}
+	}
 	return named("write", name, w.replace(name, fdPath(parent)+"/"+path.Base(name), h, content))
+}
+
+// fillNew is [Root.complete] for a regular file that is open for writing. It also sets its time, and closes it.
+func fillNew(f *os.File, h *tar.Header, content io.Reader) error {
+	err := copyContent(f, h, content)
+	if err == nil {
+		err = errors.Join(f.Chown(h.Uid, h.Gid), unix.Fchmod(int(f.Fd()), uint32(h.Mode&0o7777)))
+	}
+	if value, ok := h.PAXRecords[paxAttr+capabilityAttr]; ok && err == nil {
+		err = unix.Fsetxattr(int(f.Fd()), capabilityAttr, []byte(value), 0)
+	}
+	if err == nil {
+		err = unix.UtimesNanoAt(unix.AT_FDCWD, fdPath(f), timesOf(h), 0)
+	}
+	return errors.Join(err, f.Close())
+}
+
+func timesOf(h *tar.Header) []unix.Timespec {
+	t := unix.Timespec{Sec: max(h.ModTime.Unix(), 0), Nsec: int64(h.ModTime.Nanosecond())}
+	return []unix.Timespec{t, t}
 }
 
 // replace makes one entry. at is its path by way of the open parent; no call may follow it if
@@ -117,8 +145,7 @@ func (w *writer) replace(name, at string, h *tar.Header, content io.Reader) erro
 	if isDir {
 		w.dirTimes[name] = h.ModTime
 	}
-	t := unix.Timespec{Sec: max(h.ModTime.Unix(), 0), Nsec: int64(h.ModTime.Nanosecond())}
-	return unix.UtimesNanoAt(unix.AT_FDCWD, at, []unix.Timespec{t, t}, unix.AT_SYMLINK_NOFOLLOW)
+	return unix.UtimesNanoAt(unix.AT_FDCWD, at, timesOf(h), unix.AT_SYMLINK_NOFOLLOW)
 }
 
 // create makes an empty file of the entry's kind.

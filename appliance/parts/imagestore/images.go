@@ -4,6 +4,7 @@ package imagestore
 import (
 	"context"
 	"log/slog"
+	"time"
 
 	"github.com/moby/moby/api/types/registry"
 	"github.com/opencontainers/go-digest"
@@ -20,6 +21,7 @@ import (
 	"skep/appliance/wire"
 	"skep/exec/images"
 	"skep/exec/images/transfer"
+	"skep/store/pace"
 )
 
 // Images stores the node's images, and exchanges them with registries and other nodes.
@@ -95,13 +97,21 @@ func (p *Images) CheckTrust(ctx context.Context, ref string, auth *registry.Auth
 func (p *Images) SendImages(ctx context.Context, send func(*wire.ImageInventory) error) error {
 	var sent map[digest.Digest]wire.Image
 	for {
+		began := time.Now()
 		now, changed := imageInventory(p.Store)
-		for _, h := range wire.InventoryMessages(sent, now) {
+		messages := wire.InventoryMessages(sent, now)
+		took := time.Since(began)
+		for _, h := range messages {
 			if err := send(h); err != nil {
 				return err
 			}
 		}
 		sent = now
+		// A round takes time for each image, so one for each of many changes in a row would slow those down.
+		const restFactor, longestRest = 10, 100 * time.Millisecond
+		if err := pace.Pause(ctx, min(restFactor*took, longestRest)); err != nil {
+			return err
+		}
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
