@@ -138,6 +138,9 @@ func Differences(from, to swarm.ServiceSpec) []api.StackChange {
 
 // sameSpec reports whether two specs are equal, apart from the label that Skep sets if it could not look an image up.
 func sameSpec(a, b swarm.ServiceSpec) bool {
+	if reflect.DeepEqual(&a, &b) { // a runner compares all specs before each request, and Differences copies them
+		return true
+	}
 	return !slices.ContainsFunc(Differences(a, b), func(c api.StackChange) bool { return c.Field != "Labels."+labelspec.UnconfirmedImage })
 }
 

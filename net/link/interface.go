@@ -53,3 +53,18 @@ func Interfaces() ([]Interface, error) {
 	}
 	return out, nil
 }
+
+// MTUAt returns the MTU of the device that has an address, or 0. It does not list the devices, of which each container
+// adds one.
+func MTUAt(address netip.Addr) int {
+	addrs, _ := List(func() ([]netlink.Addr, error) { return netlink.AddrList(nil, unix.AF_UNSPEC) }) // then no device has it
+	for _, has := range addrs {
+		if p, ok := prefix(has.IPNet); !ok || p.Addr() != address || IsFloating(has) {
+			continue
+		}
+		if device, err := netlink.LinkByIndex(has.LinkIndex); err == nil {
+			return device.Attrs().MTU
+		}
+	}
+	return 0
+}

@@ -6,7 +6,6 @@ import (
 	"os"
 	slashed "path"
 	"path/filepath"
-	"runtime/debug"
 	"slices"
 	"strings"
 
@@ -38,9 +37,6 @@ func (c commands) cp(dockerCp *cobra.Command) *cobra.Command {
 				return err
 			}
 			defer cli.Intercept(files)()
-			// Docker's archiver holds little, but leaves a buffer behind for each file. Collecting those would take a
-			// third of its time.
-			defer debug.SetGCPercent(debug.SetGCPercent(800))
 			return dockerCp.RunE(cmd, args)
 		},
 	}

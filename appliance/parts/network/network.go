@@ -2,6 +2,7 @@
 package network
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -235,16 +236,7 @@ func (p *Network) Close() (err error) {
 // deviceMTU returns the MTU of the device that has the address, or Ethernet's.
 func deviceMTU(a netip.Addr) int {
 	const ethernet = 1500
-	devices, err := link.Interfaces()
-	if err != nil {
-		return ethernet
-	}
-	for _, d := range devices {
-		if slices.Contains(d.Addresses, a.Unmap()) {
-			return d.MTU
-		}
-	}
-	return ethernet
+	return cmp.Or(link.MTUAt(a.Unmap()), ethernet)
 }
 
 // searchDomains returns the search domains of the node's resolv.conf.
