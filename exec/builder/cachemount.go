@@ -8,10 +8,11 @@ import (
 	"path/filepath"
 	"time"
 
-	cfs "github.com/containerd/continuity/fs"
 	"github.com/moby/buildkit/frontend/dockerfile/instructions"
 	"github.com/opencontainers/go-digest"
 	"golang.org/x/sys/unix"
+
+	"skep/exec/fstree"
 )
 
 // cacheMount is a directory that stays from one build to the next.
@@ -70,7 +71,7 @@ func (c *cache) lockMounts(ctx context.Context, mounts []cacheMount) (dirs []str
 			return nil, nil, context.Cause(ctx)
 		}
 	}
-	unlock = func() { c.unlock(context.WithoutCancel(ctx), keys) }
+	unlock = func() { c.unlock(keys) }
 	for i, key := range keys {
 		if err = c.prepareMount(ctx, key, mounts[i]); err != nil {
 			unlock()
@@ -143,9 +144,9 @@ func (r *record) admits(m cacheMount) bool {
 	return r == nil || r.users == 0 || r.shared && m.isShared() && m.step.accepts(r.madeBy)
 }
 
-func (c *cache) unlock(ctx context.Context, keys []string) {
+func (c *cache) unlock(keys []string) {
 	for _, key := range keys {
-		size := c.measure(ctx, key)
+		size := c.measure(key)
 		c.mu.Lock()
 		r := c.records[key]
 		r.Size = size
@@ -158,16 +159,25 @@ func (c *cache) unlock(ctx context.Context, keys []string) {
 }
 
 // measure returns the size of a mount that the caller has locked.
-func (c *cache) measure(ctx context.Context, key string) (size int64) {
+func (c *cache) measure(key string) (size int64) {
 	c.mu.Lock()
 	sections := c.records[key].sections
 	c.mu.Unlock()
-	if sections == nil {
-		usage, _ := cfs.DiskUsage(ctx, c.mountDir(key)) // the next use measures again
-		return usage.Size
-	}
 	for _, s := range sections {
 		size += s.size
 	}
+	if sections == nil {
+		_ = eachBelow(c.mountDir(key), func(e *fstree.Entry) { // the next use measures again
+			if e.Link == "" {
+				size += inBlocks(e.Used)
+			}
+		})
+	}
 	return size
+}
+
+// inBlocks returns about the space that a file takes on the disk.
+func inBlocks(size int64) int64 {
+	const block = 4096
+	return (size + block - 1) / block * block
 }

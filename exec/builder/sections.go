@@ -121,7 +121,6 @@ func removeSections(root *rootfs.Root, old, kept map[string]section) error {
 
 // readSections passes the entries of an archive to a sink, and adds its sections to all.
 func readSections(ctx context.Context, archive io.Reader, all map[string]section, to rootfs.Sink) error {
-	const block = 4096
 	namer, content := buildspec.NewSections(), sha256.New()
 	var last section
 	err := rootfs.ReadTar(ctx, archive, func(h *tar.Header, data io.Reader) error {
@@ -130,7 +129,7 @@ func readSections(ctx context.Context, archive io.Reader, all map[string]section
 			return err
 		}
 		last.names = append(last.names, path.Clean(h.Name))
-		last.size += (h.Size + block - 1) / block * block
+		last.size += inBlocks(h.Size)
 		if namer.Add(h, content.Sum(nil)) {
 			all[namer.End()], last = last, section{}
 		}

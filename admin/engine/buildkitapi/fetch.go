@@ -73,7 +73,7 @@ func (c *client) receive(ctx context.Context, f buildspec.Fetch, count func(byte
 	if err != nil {
 		return err
 	}
-	root := fsutil.NewRoot(dir)
+	root := &listedRoot{Root: fsutil.NewRoot(dir)}
 	defer root.Close()
 	ctx, cancel := context.WithCancel(metadata.NewOutgoingContext(ctx, selection(f)))
 	defer cancel()
