@@ -290,3 +290,17 @@ func TestNodes_ShowAHomeAsALabelThatUsersCanRemove(t *testing.T) {
 		t.Errorf("after the home's label was removed: %d, %+v", code, stored())
 	}
 }
+
+func TestTasks_OfARemovedServiceAreListedUntilTheyEnd(t *testing.T) {
+	m := initialised(t)
+	m.ok(t, "POST", "/services/create", `{"Name":"web","TaskTemplate":{"ContainerSpec":{"Image":"nginx"}}}`, nil)
+	m.addTask(t, m.service(t, "web"), 1, swarm.TaskStateRunning, swarm.TaskStateRunning)
+	m.addTask(t, m.service(t, "web"), 2, swarm.TaskStateShutdown, swarm.TaskStateShutdown)
+	var before, after []swarm.Task
+	m.ok(t, "GET", "/tasks", "", &before)
+	m.ok(t, "DELETE", "/services/web", "", nil)
+	m.ok(t, "GET", "/tasks", "", &after)
+	if len(before) != 2 || len(after) != 1 || after[0].Slot != 1 {
+		t.Errorf("%d tasks before the removal, and then %+v", len(before), after)
+	}
+}

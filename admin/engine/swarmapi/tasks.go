@@ -90,11 +90,18 @@ func listTasks[T any](a *API, w http.ResponseWriter, r *http.Request, show func(
 	}
 	same := map[string]bool{} // results of upToDate by revision
 	return httpapi.WriteJSON(w, http.StatusOK, swarmstate.ListOf(candidates(s, f), func(t *object.Task) bool {
-		return f.Exact("node", t.NodeID) && f.Prefix("id", t.ID) &&
+		return !isLeftOver(s, t) && f.Exact("node", t.NodeID) && f.Prefix("id", t.ID) &&
 			f.Exact("desired-state", string(t.ShownDesiredState())) && f.Exact("runtime", string(swarm.RuntimeContainer)) &&
 			(!f.Has("name") || f.Prefix("name", swarmstate.TaskName(s, t))) && taskLabels(s, f, t) &&
 			(!current || swarmstate.UpToDate(s, t, same))
 	}, func(t *object.Task) T { return show(r.Context(), s, t) }))
+}
+
+// isLeftOver reports whether a task has ended and its service is removed, so that it is about to be deleted. No list
+// has it: docker stack rm --detach=false miscounts such tasks, and then ends too early or never.
+func isLeftOver(s *store.Snapshot, t *object.Task) bool {
+	_, hasService := s.Services.Get(t.ServiceID)
+	return !hasService && object.Ended(t.Status.State)
 }
 
 // candidates returns the tasks of the services or nodes in the filter, else those with its ID,
