@@ -102,14 +102,17 @@ func (s State) crashLoop(step *object.ReleaseStep, calm, now time.Time) relapse 
 // calmSince returns since when the services that a step's service may need have run without a break. It is zero if they
 // have since the end of the release. Besides its dependencies, they are the unchanged services with data.
 func (s State) calmSince(r *object.Release, step *object.ReleaseStep, now time.Time) (calm time.Time) {
+	awaited := waitsFor(r.Stack, step.Spec)
 	for i := range s.Services {
 		live := &s.Services[i]
 		name := live.Spec.Name
 		other := cmp.Or(r.Step(name), &object.ReleaseStep{Action: object.StepLeave})
-		shouldRun := live.JobStatus == nil && !other.Completed && !other.Fails && s.wantedTasks(live) > 0
 		mayBeDatabase := !other.Changes() && slices.Contains(s.Writers, name)
-		mayBeNeeded := mayBeDatabase || slices.Contains(waitsFor(r.Stack, step.Spec), name)
-		if other == step || !shouldRun || !mayBeNeeded {
+		mayBeNeeded := mayBeDatabase || slices.Contains(awaited, name)
+		if other == step || !mayBeNeeded {
+			continue
+		}
+		if shouldRun := live.JobStatus == nil && !other.Completed && !other.Fails && s.wantedTasks(live) > 0; !shouldRun {
 			continue
 		}
 		up := now

@@ -152,7 +152,7 @@ func (s State) jobHasFailed(job *swarm.Service) bool {
 
 // wantedTasks returns how many tasks of a service are to run, or to complete.
 func (s State) wantedTasks(service *swarm.Service) uint64 {
-	switch m := normalized(service.Spec).Mode; {
+	switch m := normalized(swarm.ServiceSpec{Mode: service.Spec.Mode}).Mode; { // to copy the whole spec would take most of a look
 	case m.Replicated != nil:
 		return *m.Replicated.Replicas
 	case m.ReplicatedJob != nil:

@@ -13,6 +13,7 @@ import (
 	"skep/exec/containers/netconf"
 	"skep/exec/containers/procs"
 	"skep/exec/containers/record"
+	"skep/store/labelspec"
 )
 
 // inspector describes and measures containers. It changes none.
@@ -65,6 +66,16 @@ func (in *inspector) List(ctx context.Context, all, size bool) ([]container.Summ
 		list = append(list, s)
 	}
 	return in.nets.WithLinkNames(list), nil
+}
+
+// OfTask returns the ID of a task's container, or "". Unlike List, it describes no container.
+func (in *inspector) OfTask(task string) string {
+	for _, c := range slices.Backward(in.index.all()) {
+		if r := c.Record(); !c.isRemoved() && labelspec.TaskOf(r.Config.Labels, r.Name) == task {
+			return c.id
+		}
+	}
+	return ""
 }
 
 func (in *inspector) summary(ctx context.Context, c *instance, size bool) (container.Summary, error) {

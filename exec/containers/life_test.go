@@ -196,6 +196,17 @@ func (w *world) announcedRestarts(id string) (list []string) {
 	return list
 }
 
+func TestOfTask_IgnoresAContainerThatHasInheritedATasksLabel(t *testing.T) {
+	e, r := newWorld(t).engine(t), request("exit", "0")
+	r.Labels = map[string]string{"com.docker.swarm.task.id": "old"}
+	own, err := e.Create(t.Context(), "web.1.old", r)
+	succeed(t, err)
+	create(t, e, r)
+	if got, none := e.OfTask("old"), e.OfTask("other"); got != own.ID || none != "" {
+		t.Errorf("the task's container is %q, want %q; another task has %q", got, own.ID, none)
+	}
+}
+
 func TestCreate_Refuses(t *testing.T) {
 	e := newWorld(t).engine(t)
 	if _, err := e.Create(t.Context(), "taken", request("exit", "0")); err != nil {

@@ -43,6 +43,8 @@ type Containers interface {
 	Wait(ctx context.Context, ref string, until container.WaitCondition) (func(context.Context) (container.WaitResponse, error), error)
 	Inspect(ctx context.Context, ref string, size bool) (container.InspectResponse, error)
 	List(ctx context.Context, all, size bool) ([]container.Summary, error)
+	// OfTask returns the ID of a task's container, or "".
+	OfTask(task string) string
 }
 
 // Images is what a task needs of the node's images.

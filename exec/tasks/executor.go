@@ -127,8 +127,9 @@ func (x *Executor) Retain(ctx context.Context, ids []string) error {
 // container is started.
 func (x *Executor) TaskLogs(ctx context.Context, task *object.Task, q logline.Query) iter.Seq2[logline.Line, error] {
 	return func(yield func(logline.Line, error) bool) {
-		id, err := x.containerOf(ctx, task.ID)
-		if err == nil && id != "" && q.Follow {
+		var err error
+		id := x.Containers.OfTask(task.ID)
+		if id != "" && q.Follow {
 			err = x.awaitStart(ctx, id)
 		}
 		switch {
@@ -140,20 +141,6 @@ func (x *Executor) TaskLogs(ctx context.Context, task *object.Task, q logline.Qu
 			x.KeptLog(ctx, task.ID, q)(yield)
 		}
 	}
-}
-
-// containerOf returns the ID of a task's container, empty if it has none on this node.
-func (x *Executor) containerOf(ctx context.Context, task string) (string, error) {
-	list, err := x.Containers.List(ctx, true, false)
-	if err != nil {
-		return "", err
-	}
-	for _, c := range list {
-		if labelspec.TaskOf(c.Labels, c.Names...) == task {
-			return c.ID, nil
-		}
-	}
-	return "", nil
 }
 
 // awaitStart returns when the container has been started, or removed.

@@ -34,9 +34,6 @@ func TestExecutor_IgnoresAContainerThatHasInheritedATasksLabel(t *testing.T) {
 		{ID: "tasks", Names: []string{"/web.1.old"}, Labels: labels},
 	}}
 	x := &Executor{Containers: node, Logger: slog.New(slog.DiscardHandler)}
-	if id, err := x.containerOf(t.Context(), "old"); id != "tasks" {
-		t.Errorf("the task's container is %q, %v", id, err)
-	}
 	if err := x.Retain(t.Context(), nil); err != nil || !slices.Equal(node.removed, []string{"tasks"}) {
 		t.Errorf("removed %v, %v", node.removed, err)
 	}
