@@ -30,5 +30,22 @@ func ofDeploys() []metric {
 			name: "a cached build by buildx", method: "20,000 unchanged files, which one `COPY` takes; median of seven",
 			value: "CachedBuild s-skep", unit: "s", peer: "dockerd 26.1", peerValue: "CachedBuild s-dockerd", ratio: atMost(1), why: whyCachedBuild,
 		},
+		{
+			name: "a deploy that builds them", method: "the same files as the context of `skep stack deploy`; median of five",
+			value: "UnchangedContext s-skep", unit: "s", peer: "buildx and Compose", peerValue: "UnchangedContext s-dockerd", ratio: atMost(0.5),
+		},
+		withManyServices("the node's processor time for a first deploy", "deploy-cpu-s"),
+		withManyServices("a deploy that changes nothing", "again-s"),
+		withManyServices("`skep status`", "status-s"),
+		withManyServices("`skep stack logs`", "logs-s"),
+		withManyServices("`skep stack rm`, until the tasks have ended", "rm-s"),
+	}
+}
+
+// withManyServices returns a row for how something grows with the number of services.
+func withManyServices(name, result string) metric {
+	return metric{
+		name: "300 services: " + name, method: "on one node, with 100 on each network", why: whyServices,
+		value: "ManyServices/services=300 " + result, unit: "s", peer: "that with 30", peerValue: "ManyServices/services=30 " + result, ratio: atMost(12),
 	}
 }

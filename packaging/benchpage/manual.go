@@ -24,6 +24,7 @@ func felt() []feltFigure {
 		{"A container starts", "container start | the same by the API", "From the API's create to the first output, on the default bridge"},
 		{"A service of 100 tasks starts", "100 tasks |", "Until the API shows all running"},
 		{"A rebuild by buildx", "rebuild by buildx |", "One of 10,000 copied files has changed"},
+		{"A deploy with 20,000 unchanged files to build", "a deploy that builds them |", "Each file is read and hashed, and none is sent"},
 		{"An edited line is served", "an edited line is served", "`skep stack deploy` builds and updates one replica, on three nodes"},
 		{"The same with three replicas", "an edited line, with a replica on each node |", "One new task at a time, so a bad release reaches only one"},
 		{"A task runs again after its machine is lost", "worker lost |", "From the power cut"},

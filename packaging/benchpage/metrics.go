@@ -83,11 +83,11 @@ func ofContainers() []metric {
 		},
 		{
 			name: "`docker rmi`", method: "of those 500, in one command",
-			value: "Images/skep rmi-s", unit: "s", peer: "dockerd", peerValue: "Images/dockerd rmi-s", ratio: atMost(1),
+			value: "Images/skep rmi-s", unit: "s", peer: "dockerd", peerValue: "Images/dockerd rmi-s", ratio: atMost(1), why: whyRemoval,
 		},
 		{
 			name: "a large layer", method: "buildx copies 200 MB of programs, after one small file has changed",
-			value: "Images/skep layer-s", unit: "s", peer: "dockerd", peerValue: "Images/dockerd layer-s", ratio: atMost(1),
+			value: "Images/skep layer-s", unit: "s", peer: "dockerd", peerValue: "Images/dockerd layer-s", ratio: atMost(1), why: whyLayer,
 		},
 		{
 			name: "pull", method: "the sources of Go's tools, from a registry on the machine", why: whyPull,

@@ -9,11 +9,16 @@ const (
 	whyPull = "In a profile by `perf`, containerd's unpacker took 60 % of the node's processor time, mostly in system calls for each file, and decompression with hashing 31 % beside it. " +
 		"Skep then waits until the layer is on the disk. Timed alone, `tar -xz` and `sync` of the same files take 0.8 of Skep's time, and 0.33 of dockerd's."
 	whyRebuild = "The node reads all files twice, for the cache key and for the new layer, and creates them all again, because the layer is new. The first pass cannot overlap with the others."
-	whyFolder  = "rsync compares sizes and times. Skep reads every file on the client, and all of the archive on the node, so that no edit is missed. " +
-		"Read-only files are also unpacked for each task."
+	whyFolder  = "rsync compares sizes and times. Skep reads every file on the client, so that no edit is missed. " +
+		"In a profile by `perf`, that took 0.6 s of processor time, compressing 0.3 s, and reading the archive on the node 0.3 s. Read-only files are also unpacked for each task, in 0.9 s."
 	whyFolderGap   = "The node compares the lists of files twice more after the old task has ended, and twice waits until the file system has written everything."
-	whyCachedBuild = "The node reads no file. In a profile by `perf`, half of its processor time went to fsutil's walk of the node's copy, which opens each path element by element so that no link leads out of it. Three further walks, for fixed times, the cache key and the size, took 5 % each."
-	whyNginx       = "In a profile by `perf`, system calls took 40 % of the proxy's processor time, and the rest was spread over net/http's server, TLS and the scheduler. " +
+	whyCachedBuild = "The node reads no file, but walks through its copy four times: for fixed times, for fsutil's comparison, for the cache key and for the size."
+	whyLayer       = "dockerd compresses a layer when it is pushed. Skep does so at once, because other nodes fetch the image by the layer's digest. In a profile by `perf`, that took about half of the node's processor time, on all cores."
+	whyRemoval     = "Each removal rewrites the one file with all names, so that a crash never leaves half a change, and lists all blobs. Both take time for each image."
+	whyVolumeCp    = "The client is docker's `cp`, whose archiver checks each element of each path. In a profile by `perf`, it took 2.5 s of processor time to pack and 5 s to unpack, and the node 2.5 s and 0.8 s."
+	whyServices    = "Each container has the addresses of all services on its network, so each new service changes a table in each of them: a sixth of the node's processor time in a profile by `perf`. " +
+		"A quarter went to looking for the ports of young tasks, which goes on for longer in a longer deploy."
+	whyNginx = "In a profile by `perf`, system calls took 40 % of the proxy's processor time, and the rest was spread over net/http's server, TLS and the scheduler. " +
 		"Garbage collection took under 2 %. Coming closer would take an HTTP server of our own."
 	whyFollower = "A follower asks the leader twice for a write, once to read and once to commit, and then waits to hear of the commit. " +
 		"The rows of a read show what one such request costs, over HTTP/2 and TLS. Here all three managers share the same cores."

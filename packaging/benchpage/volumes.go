@@ -16,6 +16,18 @@ func ofVolumes() []metric {
 			value: "VolumeCopy skep-s", unit: "s", peer: "`rsync -aHAXS` over ssh, and `sync`", peerValue: "VolumeCopy rsync-s", ratio: atMost(1.2), why: whyVolumeCopy,
 		},
 		{
+			name: "the same with small files", method: "20,000 files of 1 kB",
+			value: "VolumeSmallFiles skep-s", unit: "s", peer: "rsync", peerValue: "VolumeSmallFiles rsync-s", ratio: atMost(2),
+		},
+		{
+			name: "`skep volume cp` into a volume", method: "those files, and `sync`",
+			value: "VolumeSmallFiles in-s", unit: "s", peer: "`tar -c` piped to `tar -x`", peerValue: "VolumeSmallFiles tar-s", ratio: atMost(2), why: whyVolumeCp,
+		},
+		{
+			name: "`skep volume cp` out of a volume", method: "the same",
+			value: "VolumeSmallFiles out-s", unit: "s", peer: "`tar -c` piped to `tar -x`", peerValue: "VolumeSmallFiles tar-s", ratio: atMost(2), why: whyVolumeCp,
+		},
+		{
 			name: "pause of a move", method: "that volume to its standby, with 1 % changed; last answer to first, through the routing mesh",
 			value: "VolumePause/1GB pause-s", unit: "s", figure: atMost(2),
 		},

@@ -87,18 +87,37 @@ func BenchmarkVolumeIO(b *testing.B) {
 
 // BenchmarkVolumeCopy moves a volume without tasks from worker to worker, through the leader. rsync
 // sends the same files straight to the other worker, over ssh.
-func BenchmarkVolumeCopy(b *testing.B) {
+func BenchmarkVolumeCopy(b *testing.B) { timeMove(b, 10_000 / *shrink, fileSize) }
+
+// BenchmarkVolumeSmallFiles is the same with 20,000 files of 1 kB. It also copies them to the client and back, beside tar.
+func BenchmarkVolumeSmallFiles(b *testing.B) {
+	r := timeMove(b, 20_000 / *shrink, 1000)
+	timed := func(unit string, run func()) {
+		began := time.Now()
+		run()
+		unix.Sync() // as a copy into a volume does
+		b.ReportMetric(time.Since(began).Seconds(), unit)
+	}
+	here := b.TempDir()
+	timed("out-s", func() { r.skep().Run("volume", "cp", "-q", "bulk:/", here) })
+	timed("in-s", func() { r.skep().Run("volume", "cp", "-q", here, "bulk:/again") })
+	timed("tar-s", func() { must(b, exec.Command("sh", "-c", `tar -c -C "$0" . | tar -x -C "$1"`, here, b.TempDir()).Run()) })
+}
+
+func timeMove(b *testing.B, files, size int) *rig {
+	b.Helper()
 	rsync := needs.Program(b, "rsync")
 	r := newRig(b)
 	r.form("m1", "w1", "w2")
 	dir := r.createVolume()
-	fill(b, dir, 10_000 / *shrink, fileSize)
+	fill(b, dir, files, size)
 	ssh, target := r.serveSSH(r.node("w2")), fmt.Sprintf("root@%s:%s", r.node("w2").Addr, b.TempDir())
 	began := time.Now()
 	must(b, r.node("w1").DoInNetwork(exec.Command(rsync, "-aHAXS", "--numeric-ids", "-e", ssh, dir+"/", target).Run))
 	unix.Sync()
 	b.ReportMetric(time.Since(began).Seconds(), "rsync-s")
 	b.ReportMetric(r.move().Seconds(), "skep-s")
+	return r
 }
 
 // serveSSH starts sshd in the network of a node, and returns the command that logs in there.
