@@ -12,7 +12,7 @@ import (
 
 // extendContextUse lets "context use" switch skep alone. Without the option, it switches both skep and docker.
 func extendContextUse(cmd *cobra.Command, docker command.Cli) {
-	skepOnly := cmd.Flags().Bool("skep-only", false, "Leave the current context of the docker command as it is")
+	skepOnly := cmd.Flags().Bool("skep-only", false, "Leave docker's current context as it is")
 	run := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if !*skepOnly {

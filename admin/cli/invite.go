@@ -140,7 +140,7 @@ func addNodesCommand(docker command.Cli) *cobra.Command {
 
 Most nodes get the users from the swarm. This command updates the node files of
 those that do not: nodes with an encrypted data partition or admin.local_exec_only, and
-all nodes until an upgrade to 1.0 is complete.`,
+all nodes of a swarm below format level 5.`,
 		Args: dockercli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			nodes, err := prepareNodes(cmd.Context(), docker, nil, false)

@@ -87,7 +87,7 @@ func Command(docker command.Cli, cfg Config) *cobra.Command {
 		},
 	}
 	flags := cmd.Flags()
-	flags.StringVar(&o.name, "name", "", "Context to create or use, which becomes the current one of skep, but not of docker (default: the current context)")
+	flags.StringVar(&o.name, "name", "", "Context to create or use, which becomes skep's current one, but not docker's (default: the current context)")
 	flags.BoolVar(&o.manager, "manager", false, "Add the machines as managers, and promote those that are workers")
 	flags.BoolVar(&o.autolock, "autolock", false, "Make the managers require an unlock key after each boot")
 	flags.StringVar(&o.keyFile, "unlock-key-file", "", "With --autolock, save the key in this `file` instead of printing it")
