@@ -35,7 +35,7 @@ type Builder interface {
 func (a *API) buildRoutes() []admin.Route {
 	return []admin.Route{
 		httpapi.Stream(a.Router.Write(admin.Operator, "POST /build", a.imageBuild)),
-		a.Router.Read("GET "+buildspec.SectionsPath, a.contextSections),
+		a.Router.Read("GET /skep/build/sections", a.contextSections),
 		a.Router.Write(admin.Operator, "POST /build/prune", a.buildPrune),
 		a.Router.Write(admin.Admin, "POST /commit", a.containerCommit), // an image shows the container's files
 	}
