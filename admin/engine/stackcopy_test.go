@@ -321,3 +321,18 @@ func TestStackCopy_RefusesTheSourcesSettingsFromAnyClient(t *testing.T) {
 	spec.TaskTemplate.Networks[0].Target = "common"
 	w.put(spec, "would get the same MAIL, network common: deploy it with 'skep stack deploy'")
 }
+
+func TestStackCopy_OfACopyIsRefusedTheFirstSourcesSettingsToo(t *testing.T) {
+	w := newCopySwarm(t, `{services: {db: {image: db, environment: {MAIL: "${MAIL}"}, volumes: ["pg:/pg"]}}, volumes: {pg: {driver: skep}}}`)
+	w.copy(api.CopyOptions{}, "")
+	w.deploy("test", w.request(api.CopyOptions{}), "")
+	w.succeed("test")
+	w.settle("test_pg", "wrk1id")
+	w.do("POST /skep/stacks/third/copy", w.request(api.CopyOptions{From: "test"}, "MAIL=third"), "")
+	w.deploy("third", w.request(api.CopyOptions{}, "MAIL=third"), "")
+	w.succeed("third")
+
+	spec := object.Copy(*w.m.store.Snapshot().LastRelease("third").Step("third_db").Spec)
+	spec.TaskTemplate.ContainerSpec.Env = []string{"MAIL=real"}
+	w.put(spec, "would get the same MAIL")
+}

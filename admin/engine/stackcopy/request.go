@@ -23,21 +23,20 @@ func Step() pipeline.Step {
 		if stack == "" {
 			return nil
 		}
-		source := SourceOf(c.State, stack)
-		if source == "" {
+		d := newDeploy(c.State, stack, "")
+		if len(d.sources) == 0 {
 			return nil
 		}
-		d := deploy{state: c.State, stack: stack, theirs: servicesOf(c.State, source)}
-		if taken := d.takenBy(swarmstate.NameNetworks(c.State, *c.Spec), source, admin.Caller(ctx).Role); len(taken) > 0 {
+		if taken := d.takenBy(swarmstate.NameNetworks(c.State, *c.Spec), admin.Caller(ctx).Role); len(taken) > 0 {
 			return refuse("stack %s is a copy of stack %s, and service %s would get the same %s: deploy it with 'skep stack deploy', which keeps the two apart",
-				stack, source, c.Spec.Name, strings.Join(taken, ", "))
+				stack, strings.Join(d.sources, " and so of "), c.Spec.Name, strings.Join(taken, ", "))
 		}
 		return nil
 	}}
 }
 
 // takenBy names what a spec has of the source, and the copy has not got before.
-func (d *deploy) takenBy(spec swarm.ServiceSpec, source string, role admin.Role) (taken []string) {
+func (d *deploy) takenBy(spec swarm.ServiceSpec, role admin.Role) (taken []string) {
 	var accepted []swarm.ServiceSpec
 	for _, svc := range servicesOf(d.state, d.stack) {
 		accepted = append(accepted, svc.Spec)
@@ -47,7 +46,7 @@ func (d *deploy) takenBy(spec swarm.ServiceSpec, source string, role admin.Role)
 			accepted = append(accepted, swarmstate.NameNetworks(d.state, *released))
 		}
 	}
-	theirs, own, wanted := d.deployed(role, source), d.settingsOf(accepted, nil, role), d.settingsOf([]swarm.ServiceSpec{spec}, nil, role)
+	theirs, own, wanted := d.deployed(role, d.sources...), d.settingsOf(accepted, nil, role), d.settingsOf([]swarm.ServiceSpec{spec}, nil, role)
 	for _, name := range slices.Sorted(maps.Keys(wanted.values)) {
 		value := wanted.values[name][0]
 		isTheirs := theirs.has(name, value) && !own.has(name, value) && !theirs.opensDatabase(value)

@@ -75,17 +75,26 @@ type deploy struct {
 	notes   []string
 }
 
+// newDeploy finds the sources of a stack: from, unless that is empty, and each stack that one of them is a copy of.
+func newDeploy(s *store.Snapshot, stack, from string) deploy {
+	d := deploy{state: s, stack: stack}
+	for next := cmp.Or(from, SourceOf(s, stack)); next != "" && next != stack && !slices.Contains(d.sources, next); next = SourceOf(s, next) {
+		d.sources = append(d.sources, next)
+	}
+	if len(d.sources) > 0 { // most stacks have none, and each request for a service comes here
+		d.theirs = servicesOf(s, d.sources...)
+	}
+	return d
+}
+
 // Isolate returns the objects that a stack gets in place of the wanted ones, and notes on the differences. They are the
 // same unless the stack is a copy, or o.From is set. It refuses a copy that could act as its source, or change its data.
 func Isolate(s *store.Snapshot, stack string, wanted api.StackObjects, o api.CopyOptions, role admin.Role) (_ api.StackObjects, notes []string, _ error) {
-	d := deploy{state: s, stack: stack, isFirst: o.From != "" || Unfinished(s, stack)}
-	for next := cmp.Or(o.From, SourceOf(s, stack)); next != "" && next != stack && !slices.Contains(d.sources, next); next = SourceOf(s, next) {
-		d.sources = append(d.sources, next)
-	}
+	d := newDeploy(s, stack, o.From)
 	if len(d.sources) == 0 {
 		return wanted, nil, nil
 	}
-	d.theirs, d.wanted = servicesOf(s, d.sources...), object.Copy(wanted)
+	d.isFirst, d.wanted = o.From != "" || Unfinished(s, stack), object.Copy(wanted)
 	if err := d.checkShared(); err != nil {
 		return wanted, nil, err
 	}
