@@ -112,7 +112,7 @@ type Backup struct {
 	Omits string `cbor:",omitempty"`
 	// Proved is when it last passed a verification, in Unix nanoseconds, or 0.
 	Proved int64 `cbor:",omitempty"`
-	// SameDisk is set if it was written to the file system that has the volume, and so would be lost with it. Only the last
+	// SameDisk is set if it was written to the disk that has the volume, and so would be lost with it. Only the last
 	// backup of a volume has it.
 	SameDisk bool `cbor:",omitempty" json:",omitzero" format:"7" lowered:"text"`
 }
