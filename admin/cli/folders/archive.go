@@ -193,7 +193,7 @@ func (a archive) each(visit func(h *tar.Header, content io.Reader) error) error 
 		if file == "" {
 			return visit(withRules(h), strings.NewReader(h.Linkname))
 		}
-		if data, ok := a.snapshot.content(file); ok {
+		if data, ok := a.snapshot.content(file); ok && int64(len(data)) == h.Size {
 			return visit(withRules(h), bytes.NewReader(data))
 		}
 		f, err := localfiles.Open(file)
