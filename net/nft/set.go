@@ -82,7 +82,7 @@ func kernelTyped(m Map, kt *nftables.Table, id uint32) *nftables.Set {
 }
 
 // typed reports whether the set is not a map to chains.
-func typed(s *nftables.Set) bool { return !s.IsMap || s.DataType.Name != "" }
+func typed(s *nftables.Set) bool { return !s.IsMap || s.DataType.Name != nftables.TypeVerdict.Name }
 
 func readTyped(s *nftables.Set, els []nftables.SetElement) Map {
 	m := Map{Name: s.Name, Key: s.KeyType.Name, Value: s.DataType.Name, Timeout: s.Timeout}
