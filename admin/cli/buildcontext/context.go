@@ -45,9 +45,10 @@ type entry struct {
 	inode inode
 }
 
-// Read hashes the files of a directory that its .dockerignore does not exclude.
-func Read(dir string) (*Context, error) {
-	entries, err := list(dir)
+// Read hashes the files of a directory that its .dockerignore does not exclude. dockerfile is relative to dir, with
+// slashes.
+func Read(dir, dockerfile string) (*Context, error) {
+	entries, err := list(dir, dockerfile)
 	if err == nil {
 		err = localfiles.Each(entries, (*entry).read)
 	}

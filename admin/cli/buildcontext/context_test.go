@@ -69,13 +69,27 @@ func TestRead_HasWhatDockerWouldSend(t *testing.T) {
 		write(t, buildspec.IgnoreFile, rules)
 		patterns, err := buildspec.IgnorePatterns([]byte(rules))
 		dockers, packErr := archive.TarWithOptions(".", &archive.TarOptions{ExcludePatterns: patterns})
-		c, readErr := buildcontext.Read(".")
+		c, readErr := buildcontext.Read(".", "Dockerfile")
 		must(t, err, packErr, readErr)
 		var own bytes.Buffer
 		must(t, c.Update(nil).WriteTar(&own))
 		if got, want := entriesOf(t, &own, madeUp), entriesOf(t, dockers, ""); !slices.Equal(got, want) {
 			t.Errorf("with %q:\ngot  %q\nwant %q", rules, got, want)
 		}
+	}
+}
+
+func TestRead_HasTheDirectoriesOfAnIgnoredDockerfile(t *testing.T) {
+	t.Chdir(t.TempDir())
+	write(t, buildspec.IgnoreFile, "*")
+	write(t, "docker/web/Dockerfile", "FROM scratch")
+	write(t, "docker/db/Dockerfile", "FROM scratch")
+	c, err := buildcontext.Read(".", "docker/web/Dockerfile")
+	must(t, err)
+	var sent bytes.Buffer
+	must(t, c.Update(nil).WriteTar(&sent))
+	if got := entriesOf(t, &sent, "docker"); len(got) != 1 || !strings.HasPrefix(got[0], "docker/web 5 755 ") {
+		t.Errorf("got %q", got)
 	}
 }
 
@@ -87,9 +101,9 @@ func TestRead_LeavesUnusualFilesToDocker(t *testing.T) {
 		t.Chdir(t.TempDir())
 		write(t, "a", "")
 		must(t, os.Link("a", filepath.Join(t.TempDir(), "outside")))
-		_, err := buildcontext.Read(".")
+		_, err := buildcontext.Read(".", "Dockerfile")
 		must(t, err, create())
-		if _, err = buildcontext.Read("."); !errors.Is(err, buildcontext.ErrUnusual) {
+		if _, err = buildcontext.Read(".", "Dockerfile"); !errors.Is(err, buildcontext.ErrUnusual) {
 			t.Errorf("%s: got %v", name, err)
 		}
 	}
@@ -107,10 +121,10 @@ func TestUpdate_HasAnEditThatKeepsSizeAndTime(t *testing.T) {
 	for i := range files {
 		set(i, "a")
 	}
-	before, err := buildcontext.Read(".")
+	before, err := buildcontext.Read(".", "Dockerfile")
 	must(t, err)
 	set(77, "b")
-	after, err := buildcontext.Read(".")
+	after, err := buildcontext.Read(".", "Dockerfile")
 	must(t, err)
 	if u := before.Update(before.IDs()); u.Size != 0 {
 		t.Errorf("without an edit, %d bytes are sent", u.Size)

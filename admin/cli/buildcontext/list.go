@@ -19,11 +19,13 @@ import (
 // lister chooses the same entries as Docker's command line.
 type lister struct {
 	ignored *patternmatcher.PatternMatcher
-	entries []entry
+	// dockerfile is a path in the context, unless the file lies elsewhere.
+	dockerfile string
+	entries    []entry
 }
 
 // list returns the entries of a context, each directory before its content. They are not read yet.
-func list(dir string) ([]entry, error) {
+func list(dir, dockerfile string) ([]entry, error) {
 	text, err := plaintext.ReadFile(filepath.Join(dir, buildspec.IgnoreFile), buildspec.MaxDockerfile)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
@@ -32,7 +34,7 @@ func list(dir string) ([]entry, error) {
 	if err != nil {
 		return nil, err
 	}
-	var l lister
+	l := lister{dockerfile: dockerfile}
 	l.ignored, _ = patternmatcher.New(patterns) // they are checked
 	err = l.addBelow(dir, "", patternmatcher.MatchInfo{})
 	return l.entries, err
@@ -49,7 +51,7 @@ func (l *lister) addBelow(dir, prefix string, parent patternmatcher.MatchInfo) e
 		isIgnored, matched, err := l.ignored.MatchesUsingParentResults(e.name, parent)
 		switch {
 		case err != nil, e.kind == fs.ModeSocket:
-		case isIgnored && e.kind.IsDir() && l.hasException(e.name):
+		case isIgnored && e.kind.IsDir() && (l.hasException(e.name) || l.hasDockerfile(e.name)):
 			err = l.addExceptions(e, matched)
 		case isIgnored:
 		case e.kind.IsDir():
@@ -74,6 +76,10 @@ func (l *lister) hasException(dir string) bool {
 	})
 }
 
+// hasDockerfile reports whether the Dockerfile is below a directory. Docker sends that even if it is ignored, and so
+// the context has its directories.
+func (l *lister) hasDockerfile(dir string) bool { return strings.HasPrefix(l.dockerfile, dir+"/") }
+
 // addExceptions adds what is not ignored in an ignored directory. If there is something, the directory gets the
 // entry that a node would make up for it.
 func (l *lister) addExceptions(dir entry, matched patternmatcher.MatchInfo) error {
@@ -81,7 +87,7 @@ func (l *lister) addExceptions(dir entry, matched patternmatcher.MatchInfo) erro
 	l.entries = append(l.entries, dir)
 	before := len(l.entries)
 	err := l.addBelow(dir.file, dir.name+"/", matched)
-	if len(l.entries) == before {
+	if len(l.entries) == before && !l.hasDockerfile(dir.name) {
 		l.entries = l.entries[:before-1]
 	}
 	return err

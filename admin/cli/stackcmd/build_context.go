@@ -74,7 +74,7 @@ func (c *buildCli) readContext(ctx context.Context, arg, file string) (*changedC
 	}
 	changed := &changedContext{name: fmt.Sprintf("%.16x", sha256.Sum256([]byte(dir))), dockerfileName: filepath.ToSlash(dockerfile)}
 	if err = apiclient.Get(ctx, c.Cli.Client(), apiclient.Query(buildspec.SectionsPath, "name", changed.name), &changed.present); err == nil {
-		changed.Context, err = buildcontext.Read(dir)
+		changed.Context, err = buildcontext.Read(dir, changed.dockerfileName)
 	}
 	switch {
 	case err != nil:
