@@ -27,6 +27,8 @@ import (
 // section describes the entries of one section.
 type section struct {
 	names []string
+	// dirs are the headers of the directories among them.
+	dirs []*tar.Header
 	// size is about the space that they take on the disk.
 	size int64
 }
@@ -89,11 +91,24 @@ func (j *job) updateContext(ctx context.Context, in buildspec.Input) error {
 	if j.context.root, err = rootfs.Open(dir); err != nil {
 		return err
 	}
-	if err = removeSections(j.context.root, old, sections); err != nil {
+	// To remove or write a file sets the time of its directory, which may be in a section that stays.
+	touched := map[string]bool{}
+	if err = removeSections(j.context.root, old, sections, touched); err != nil {
 		return err
 	}
 	err = j.context.root.Write("/", j.writing(rootfs.WriteOptions{Owner: &rootfs.Owner{}}), func(to rootfs.Sink) error {
-		return readSections(ctx, archive, sections, to)
+		err := readSections(ctx, archive, sections, func(h *tar.Header, content io.Reader) error {
+			touched[path.Dir(h.Name)] = true
+			return to(h, content)
+		})
+		for _, id := range update.Kept {
+			for _, h := range sections[id].dirs {
+				if err == nil && touched[path.Clean(h.Name)] {
+					err = to(h, nil)
+				}
+			}
+		}
+		return err
 	})
 	if err == nil {
 		j.cache.swapSections(dir, sections)
@@ -101,8 +116,8 @@ func (j *job) updateContext(ctx context.Context, in buildspec.Input) error {
 	return err
 }
 
-// removeSections removes the entries of those old sections that are not kept.
-func removeSections(root *rootfs.Root, old, kept map[string]section) error {
+// removeSections removes the entries of those old sections that are not kept, and adds their directories to touched.
+func removeSections(root *rootfs.Root, old, kept map[string]section, touched map[string]bool) error {
 	var names []string
 	for id, s := range old {
 		if _, stays := kept[id]; !stays {
@@ -111,6 +126,7 @@ func removeSections(root *rootfs.Root, old, kept map[string]section) error {
 	}
 	slices.Sort(names)
 	for _, name := range slices.Backward(names) {
+		touched[path.Dir(name)] = true
 		// A directory with the files of kept sections stays, and a new section has its entry again.
 		if err := root.Remove(name); err != nil && !errors.Is(err, unix.ENOTEMPTY) && !errors.Is(err, fs.ErrNotExist) {
 			return err
@@ -129,6 +145,9 @@ func readSections(ctx context.Context, archive io.Reader, all map[string]section
 			return err
 		}
 		last.names = append(last.names, path.Clean(h.Name))
+		if h.Typeflag == tar.TypeDir {
+			last.dirs = append(last.dirs, h)
+		}
 		last.size += inBlocks(h.Size)
 		if namer.Add(h, content.Sum(nil)) {
 			all[namer.End()], last = last, section{}

@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/containerd/errdefs"
 
@@ -23,6 +24,8 @@ import (
 
 // checkout has the contents of files by their paths.
 type checkout map[string]string
+
+func checkedOut() time.Time { return time.Unix(1600000000, 0) }
 
 // update returns the update for a node with some sections, and how many of its bytes are the tar.
 func (c checkout) update(t *testing.T, present []string) (data []byte, archiveSize int) {
@@ -37,7 +40,7 @@ func (c checkout) update(t *testing.T, present []string) (data []byte, archiveSi
 	var archive, section bytes.Buffer
 	names := slices.Sorted(maps.Keys(all))
 	for i, name := range names {
-		h := &tar.Header{Name: path.Clean(name), Typeflag: tar.TypeReg, Mode: 0o755, Size: int64(len(all[name]))}
+		h := &tar.Header{Name: path.Clean(name), Typeflag: tar.TypeReg, Mode: 0o755, Size: int64(len(all[name])), ModTime: checkedOut()}
 		if strings.HasSuffix(name, "/") {
 			h.Typeflag = tar.TypeDir
 		}
@@ -47,7 +50,6 @@ func (c checkout) update(t *testing.T, present []string) (data []byte, archiveSi
 		if err := w.Flush(); err != nil {
 			t.Fatal(err)
 		}
-		h.ModTime = h.ModTime.AddDate(1969, 0, 0) // as a tar stores the zero time
 		if sum := sha256.Sum256([]byte(all[name])); !namer.Add(h, sum[:]) && i < len(names)-1 {
 			continue
 		}
@@ -85,6 +87,9 @@ func (b *fixture) buildUpdate(t *testing.T, user string, data []byte) (checkout,
 	got := checkout{}
 	return got, root.Read(t.Context(), "/", ".", nil, func(h *tar.Header, content io.Reader) (err error) {
 		name := path.Clean(h.Name)
+		if name != "." && !h.ModTime.Equal(checkedOut()) {
+			t.Errorf("%s has the time %v", name, h.ModTime)
+		}
 		if h.Typeflag == tar.TypeReg {
 			var text []byte
 			text, err = io.ReadAll(content)

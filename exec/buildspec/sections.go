@@ -62,11 +62,7 @@ func NewSections() *Sections {
 
 // Add adds an entry, with the SHA-256 of its content. It reports whether that ends a section.
 func (s *Sections) Add(h *tar.Header, content []byte) bool {
-	changed := h.ModTime.Unix()
-	if h.Typeflag == tar.TypeDir { // editors change its time whenever they save a file
-		changed = 0
-	}
-	_, _ = fmt.Fprintf(s.hash, "%s\x00%s\x00%c %o %d %x\n", h.Name, h.Linkname, h.Typeflag, h.Mode, changed, content) // a hash cannot fail
+	_, _ = fmt.Fprintf(s.hash, "%s\x00%s\x00%c %o %d %x\n", h.Name, h.Linkname, h.Typeflag, h.Mode, h.ModTime.Unix(), content) // a hash cannot fail
 	return s.cutter.Ends(h)
 }
 

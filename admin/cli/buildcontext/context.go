@@ -38,7 +38,9 @@ type entry struct {
 	// name is the path in the context, and file that on this machine.
 	name, file string
 	kind       fs.FileMode
-	header     *tar.Header
+	// isMadeUp is set for an ignored directory. A whole context lacks its entry, and the node makes it with the usual mode.
+	isMadeUp bool
+	header   *tar.Header
 	// sum is the SHA-256 of the content.
 	sum [sha256.Size]byte
 	// inode is set for a file with several names.
@@ -73,10 +75,7 @@ func Read(dir, dockerfile string) (*Context, error) {
 func (e *entry) read() (err error) {
 	hash := sha256.New()
 	defer hash.Sum(e.sum[:0])
-	switch {
-	case e.header != nil:
-		return nil
-	case e.kind.IsRegular():
+	if e.kind.IsRegular() {
 		return e.withFile(func(f *os.File, info fs.FileInfo, h *tar.Header) error {
 			if hasCapabilities(f, info) {
 				return ErrUnusual
@@ -90,6 +89,9 @@ func (e *entry) read() (err error) {
 		return err
 	}
 	e.header = headerOf(e.name, info)
+	if e.isMadeUp {
+		e.header.Mode = 0o755
+	}
 	if e.header.Typeflag == tar.TypeSymlink {
 		e.header.Linkname, err = os.Readlink(e.file)
 	}

@@ -1,14 +1,12 @@
 package buildcontext
 
 import (
-	"archive/tar"
 	"errors"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/moby/patternmatcher"
 
@@ -80,10 +78,9 @@ func (l *lister) hasException(dir string) bool {
 // the context has its directories.
 func (l *lister) hasDockerfile(dir string) bool { return strings.HasPrefix(l.dockerfile, dir+"/") }
 
-// addExceptions adds what is not ignored in an ignored directory. If there is something, the directory gets the
-// entry that a node would make up for it.
+// addExceptions adds what is not ignored in an ignored directory. If there is something, it adds the directory too.
 func (l *lister) addExceptions(dir entry, matched patternmatcher.MatchInfo) error {
-	dir.header = &tar.Header{Name: dir.name, Typeflag: tar.TypeDir, Mode: 0o755, ModTime: time.Now()}
+	dir.isMadeUp = true
 	l.entries = append(l.entries, dir)
 	before := len(l.entries)
 	err := l.addBelow(dir.file, dir.name+"/", matched)
