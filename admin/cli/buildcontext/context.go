@@ -5,6 +5,7 @@ package buildcontext
 import (
 	"archive/tar"
 	"bufio"
+	"context"
 	"crypto/sha256"
 	"errors"
 	"fmt"
@@ -48,11 +49,11 @@ type entry struct {
 }
 
 // Read hashes the files of a directory that its .dockerignore does not exclude. dockerfile is relative to dir, with
-// slashes.
-func Read(dir, dockerfile string) (*Context, error) {
-	entries, err := list(dir, dockerfile)
+// slashes. progress gets the numbers of bytes that are read, from several goroutines.
+func Read(ctx context.Context, dir, dockerfile string, progress func(int64)) (*Context, error) {
+	entries, err := list(ctx, dir, dockerfile)
 	if err == nil {
-		err = localfiles.Each(entries, (*entry).read)
+		err = localfiles.Each(entries, func(e *entry) error { return e.read(ctx, progress) })
 	}
 	if err != nil {
 		return nil, err
@@ -72,7 +73,7 @@ func Read(dir, dockerfile string) (*Context, error) {
 }
 
 // read sets the header and the sum.
-func (e *entry) read() (err error) {
+func (e *entry) read(ctx context.Context, progress func(int64)) (err error) {
 	hash := sha256.New()
 	defer hash.Sum(e.sum[:0])
 	if e.kind.IsRegular() {
@@ -81,7 +82,14 @@ func (e *entry) read() (err error) {
 				return ErrUnusual
 			}
 			e.header, e.inode = h, sharedInode(info)
-			return filetree.Copy(hash, io.LimitReader(f, h.Size))
+			const step = 16 << 20 // a forgotten dump must not keep a user from interrupting
+			for left := h.Size; left > 0 && ctx.Err() == nil; left -= step {
+				if err := filetree.Copy(hash, io.LimitReader(f, min(left, step))); err != nil {
+					return err
+				}
+				progress(min(left, step))
+			}
+			return context.Cause(ctx)
 		})
 	}
 	info, err := os.Lstat(e.file)

@@ -5,6 +5,7 @@ package buildcontext_test
 import (
 	"archive/tar"
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -34,6 +35,11 @@ func must(t *testing.T, errs ...error) {
 func write(t *testing.T, name, text string) {
 	t.Helper()
 	must(t, os.MkdirAll(filepath.Dir(name), 0o755), os.WriteFile(name, []byte(text), 0o644))
+}
+
+func read(t *testing.T, dockerfile string) (*buildcontext.Context, error) {
+	t.Helper()
+	return buildcontext.Read(t.Context(), ".", dockerfile, func(int64) {})
 }
 
 // entriesOf describes the entries of a tar, except the directory with a name.
@@ -69,7 +75,7 @@ func TestRead_HasWhatDockerWouldSend(t *testing.T) {
 		write(t, buildspec.IgnoreFile, rules)
 		patterns, err := buildspec.IgnorePatterns([]byte(rules))
 		dockers, packErr := archive.TarWithOptions(".", &archive.TarOptions{ExcludePatterns: patterns})
-		c, readErr := buildcontext.Read(".", "Dockerfile")
+		c, readErr := read(t, "Dockerfile")
 		must(t, err, packErr, readErr)
 		var own bytes.Buffer
 		must(t, c.Update(nil).WriteTar(&own))
@@ -84,7 +90,7 @@ func TestRead_HasTheDirectoriesOfAnIgnoredDockerfile(t *testing.T) {
 	write(t, buildspec.IgnoreFile, "*")
 	write(t, "docker/web/Dockerfile", "FROM scratch")
 	write(t, "docker/db/Dockerfile", "FROM scratch")
-	c, err := buildcontext.Read(".", "docker/web/Dockerfile")
+	c, err := read(t, "docker/web/Dockerfile")
 	must(t, err)
 	var sent bytes.Buffer
 	must(t, c.Update(nil).WriteTar(&sent))
@@ -101,9 +107,9 @@ func TestRead_LeavesUnusualFilesToDocker(t *testing.T) {
 		t.Chdir(t.TempDir())
 		write(t, "a", "")
 		must(t, os.Link("a", filepath.Join(t.TempDir(), "outside")))
-		_, err := buildcontext.Read(".", "Dockerfile")
+		_, err := read(t, "Dockerfile")
 		must(t, err, create())
-		if _, err = buildcontext.Read(".", "Dockerfile"); !errors.Is(err, buildcontext.ErrUnusual) {
+		if _, err = read(t, "Dockerfile"); !errors.Is(err, buildcontext.ErrUnusual) {
 			t.Errorf("%s: got %v", name, err)
 		}
 	}
@@ -121,10 +127,10 @@ func TestUpdate_HasAnEditThatKeepsSizeAndTime(t *testing.T) {
 	for i := range files {
 		set(i, "a")
 	}
-	before, err := buildcontext.Read(".", "Dockerfile")
+	before, err := read(t, "Dockerfile")
 	must(t, err)
 	set(77, "b")
-	after, err := buildcontext.Read(".", "Dockerfile")
+	after, err := read(t, "Dockerfile")
 	must(t, err)
 	if u := before.Update(before.IDs()); u.Size != 0 {
 		t.Errorf("without an edit, %d bytes are sent", u.Size)
@@ -134,5 +140,20 @@ func TestUpdate_HasAnEditThatKeepsSizeAndTime(t *testing.T) {
 	must(t, os.Remove("app/76"), os.Remove("app/78"), u.WriteTar(&sent)) // a file may vanish meanwhile
 	if !strings.Contains(sent.String(), strings.Repeat("b", size)) || u.Size > files*size/5 {
 		t.Errorf("%d of %d bytes are sent, or the edit is not among them", u.Size, files*size)
+	}
+}
+
+func TestRead_CanBeInterruptedInALargeFile(t *testing.T) {
+	t.Chdir(t.TempDir())
+	write(t, "dump", "")
+	must(t, os.Truncate("dump", 1<<30))
+	ctx, interrupt := context.WithCancel(t.Context())
+	steps := 0
+	_, err := buildcontext.Read(ctx, ".", "Dockerfile", func(int64) {
+		steps++
+		interrupt()
+	})
+	if !errors.Is(err, context.Canceled) || steps != 1 {
+		t.Errorf("got %v after %d steps", err, steps)
 	}
 }

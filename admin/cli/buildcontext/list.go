@@ -1,6 +1,8 @@
 package buildcontext
 
 import (
+	"cmp"
+	"context"
 	"errors"
 	"io/fs"
 	"os"
@@ -23,7 +25,7 @@ type lister struct {
 }
 
 // list returns the entries of a context, each directory before its content. They are not read yet.
-func list(dir, dockerfile string) ([]entry, error) {
+func list(ctx context.Context, dir, dockerfile string) ([]entry, error) {
 	text, err := plaintext.ReadFile(filepath.Join(dir, buildspec.IgnoreFile), buildspec.MaxDockerfile)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
@@ -34,14 +36,14 @@ func list(dir, dockerfile string) ([]entry, error) {
 	}
 	l := lister{dockerfile: dockerfile}
 	l.ignored, _ = patternmatcher.New(patterns) // they are checked
-	err = l.addBelow(dir, "", patternmatcher.MatchInfo{})
+	err = l.addBelow(ctx, dir, "", patternmatcher.MatchInfo{})
 	return l.entries, err
 }
 
 // addBelow adds the content of a directory. prefix is its path in the context with a slash, or empty for the top.
-func (l *lister) addBelow(dir, prefix string, parent patternmatcher.MatchInfo) error {
+func (l *lister) addBelow(ctx context.Context, dir, prefix string, parent patternmatcher.MatchInfo) error {
 	children, err := os.ReadDir(dir)
-	if err != nil {
+	if err = cmp.Or(err, context.Cause(ctx)); err != nil {
 		return err
 	}
 	for _, child := range children {
@@ -50,11 +52,11 @@ func (l *lister) addBelow(dir, prefix string, parent patternmatcher.MatchInfo) e
 		switch {
 		case err != nil, e.kind == fs.ModeSocket:
 		case isIgnored && e.kind.IsDir() && (l.hasException(e.name) || l.hasDockerfile(e.name)):
-			err = l.addExceptions(e, matched)
+			err = l.addExceptions(ctx, e, matched)
 		case isIgnored:
 		case e.kind.IsDir():
 			l.entries = append(l.entries, e)
-			err = l.addBelow(e.file, e.name+"/", matched)
+			err = l.addBelow(ctx, e.file, e.name+"/", matched)
 		case e.kind.IsRegular(), e.kind == fs.ModeSymlink:
 			l.entries = append(l.entries, e)
 		default:
@@ -79,11 +81,11 @@ func (l *lister) hasException(dir string) bool {
 func (l *lister) hasDockerfile(dir string) bool { return strings.HasPrefix(l.dockerfile, dir+"/") }
 
 // addExceptions adds what is not ignored in an ignored directory. If there is something, it adds the directory too.
-func (l *lister) addExceptions(dir entry, matched patternmatcher.MatchInfo) error {
+func (l *lister) addExceptions(ctx context.Context, dir entry, matched patternmatcher.MatchInfo) error {
 	dir.isMadeUp = true
 	l.entries = append(l.entries, dir)
 	before := len(l.entries)
-	err := l.addBelow(dir.file, dir.name+"/", matched)
+	err := l.addBelow(ctx, dir.file, dir.name+"/", matched)
 	if len(l.entries) == before && !l.hasDockerfile(dir.name) {
 		l.entries = l.entries[:before-1]
 	}

@@ -40,7 +40,8 @@ type changedContext struct {
 func (c *buildCli) sendChanges(run func(*cobra.Command, []string) error) func(*cobra.Command, []string) error {
 	return func(cmd *cobra.Command, args []string) (err error) {
 		file, _ := cmd.Flags().GetString("file") // the command has these flags
-		if c.changed, err = c.readContext(cmd.Context(), args[0], file); err != nil {
+		isQuiet, _ := cmd.Flags().GetBool("quiet")
+		if c.changed, err = c.readContext(cmd.Context(), args[0], file, isQuiet); err != nil {
 			return err
 		}
 		if c.changed == nil {
@@ -64,7 +65,7 @@ func (c *buildCli) In() *streams.In {
 
 // readContext returns nil if Docker's command has to send the context: it is no directory, the server keeps none, or
 // there is a fault, for which that command has the messages.
-func (c *buildCli) readContext(ctx context.Context, arg, file string) (*changedContext, error) {
+func (c *buildCli) readContext(ctx context.Context, arg, file string, isQuiet bool) (*changedContext, error) {
 	if kind, err := build.DetectContextType(arg); err != nil || kind != build.ContextTypeLocal {
 		return nil, nil //nolint:nilnil,nilerr // as the comment says
 	}
@@ -74,9 +75,16 @@ func (c *buildCli) readContext(ctx context.Context, arg, file string) (*changedC
 	}
 	changed := &changedContext{name: fmt.Sprintf("%.16x", sha256.Sum256([]byte(dir))), dockerfileName: filepath.ToSlash(dockerfile)}
 	if err = apiclient.Get(ctx, c.Cli.Client(), apiclient.Query(buildspec.SectionsPath, "name", changed.name), &changed.present); err == nil {
-		changed.Context, err = buildcontext.Read(dir, changed.dockerfileName)
+		progress := apiclient.NewProgress(c, "Reading the build context", 0)
+		if isQuiet {
+			progress.End()
+		}
+		changed.Context, err = buildcontext.Read(ctx, dir, changed.dockerfileName, progress.Add)
+		progress.End()
 	}
 	switch {
+	case ctx.Err() != nil:
+		return nil, context.Cause(ctx)
 	case err != nil:
 		return nil, nil //nolint:nilnil,nilerr // as the comment says
 	case file == "-":
