@@ -117,8 +117,7 @@ func (e *Engine) ended(ctx context.Context, c *instance) {
 	}
 	cancelRestart := make(chan struct{})
 	c.st, c.cancelRestart, c.conn, c.proc = next, cancelRestart, nil, nil
-	c.exitCount++
-	c.exited = next.Response()
+	c.exitCount, c.exited = c.exitCount+1, next.Response()
 	c.wakeLocked()
 	c.mu.Unlock()
 	c.ending.Unlock()

@@ -101,7 +101,9 @@ func BenchmarkVolumeSmallFiles(b *testing.B) {
 	here := b.TempDir()
 	timed("out-s", func() { r.skep().Run("volume", "cp", "-q", "bulk:/", here) })
 	timed("in-s", func() { r.skep().Run("volume", "cp", "-q", here, "bulk:/again") })
-	timed("tar-s", func() { must(b, exec.Command("sh", "-c", `tar -c -C "$0" . | tar -x -C "$1"`, here, b.TempDir()).Run()) })
+	timed("tar-s", func() {
+		must(b, exec.Command("sh", "-c", `tar -c -C "$0" . | tar -x -C "$1"`, here, b.TempDir()).Run())
+	})
 }
 
 func timeMove(b *testing.B, files, size int) *rig {
