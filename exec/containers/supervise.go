@@ -79,11 +79,7 @@ func (e *Engine) ended(ctx context.Context, c *instance) {
 	if e.cfg.Exited != nil {
 		e.cfg.Exited(stats.Final(c.usageTarget(e.procs.Cgroup(c.id))))
 	}
-	e.mergeLogs(ctx, c)
-	e.awaitSent(ctx, c)
-	e.clean(ctx, c.id)
-	e.forgetKills(c.id)
-	e.execs.EndAll(c)
+	e.releaseRun(ctx, c)
 	// Invariant: all other methods see the container run until its end is saved and its
 	// events are published.
 	c.mu.Lock()
@@ -117,7 +113,8 @@ func (e *Engine) ended(ctx context.Context, c *instance) {
 	}
 	cancelRestart := make(chan struct{})
 	c.st, c.cancelRestart, c.conn, c.proc = next, cancelRestart, nil, nil
-	c.exitCount, c.exited = c.exitCount+1, next.Response()
+	c.exitCount++
+	c.exited = next.Response()
 	c.wakeLocked()
 	c.mu.Unlock()
 	c.ending.Unlock()
@@ -130,6 +127,15 @@ func (e *Engine) ended(ctx context.Context, c *instance) {
 		// In a goroutine: a stop may hold op while it waits for this end.
 		_ = e.runner.background(ctx, func(ctx context.Context) { e.autoRemove(ctx, c) }) // fails only at shutdown
 	}
+}
+
+// releaseRun completes the log of a container whose processes have ended, and frees what that run had.
+func (e *Engine) releaseRun(ctx context.Context, c *instance) {
+	e.mergeLogs(ctx, c)
+	e.awaitSent(ctx, c)
+	e.clean(ctx, c.id)
+	e.forgetKills(c.id)
+	e.execs.EndAll(c)
 }
 
 func (e *Engine) autoRemove(ctx context.Context, c *instance) {
