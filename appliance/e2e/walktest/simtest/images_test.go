@@ -102,12 +102,7 @@ func (s *images) find(ref string) (shopImage, error) {
 var imageVariables = regexp.MustCompile(`ENV VERSION=(\d+) BAD=(\w+)`)
 
 func (s *images) Build(ctx context.Context, req buildspec.Build, _ func(buildspec.Event)) (string, error) {
-	archive, err := compression.DecompressStream(req.Context)
-	if err != nil {
-		return "", err
-	}
-	defer archive.Close()
-	text, err := io.ReadAll(archive)
+	text, err := sentText(req)
 	if err != nil {
 		return "", err
 	}
@@ -121,6 +116,31 @@ func (s *images) Build(ctx context.Context, req buildspec.Build, _ func(buildspe
 	id := s.add(built, imagetag.Made, req.Tags...)
 	return id, takeTime(ctx)
 }
+
+// sentText reads a whole request, and returns a text that has its Dockerfile.
+func sentText(req buildspec.Build) (text []byte, _ error) {
+	if req.Inputs == nil {
+		archive, err := compression.DecompressStream(req.Context)
+		if err != nil {
+			return nil, err
+		}
+		defer archive.Close()
+		return io.ReadAll(archive)
+	}
+	for in, err := range req.Inputs {
+		if err != nil {
+			return nil, err
+		}
+		update, _, err := buildspec.ReadUpdate(in.Data)
+		if err != nil {
+			return nil, err
+		}
+		text = update.Dockerfile
+	}
+	return text, nil
+}
+
+func (*images) Sections(string, string) []string { return []string{} }
 
 func (s *images) Distribution(_ context.Context, ref string, _ *registry.AuthConfig) (registry.DistributionInspect, error) {
 	i, err := s.find(ref)
