@@ -1,5 +1,5 @@
 # The front door. Every target is one script or one go command.
-VERSION ?= 1.2.0
+VERSION ?= 1.3.0
 COMMIT ?= $(shell git describe --always --dirty --exclude='*' 2>/dev/null || echo unknown)
 export VERSION COMMIT UPDATE_KEY ARCH PREFIX DESTDIR FULL SHORT WITH KERNEL
 # With one set of flags all targets share what is compiled. The programs are linked without DWARF anyway.

@@ -1,4 +1,4 @@
-# Publishes make release for a tag such as v1.2.0. It needs the secret RELEASE_KEY and the variable RELEASE_PUBLIC_KEY,
+# Publishes make release for a tag such as v1.3.0. It needs the secret RELEASE_KEY and the variable RELEASE_PUBLIC_KEY,
 # with the contents of the two files of "skep os key", and the secret RELEASE_KEY_PASSWORD if the key has one.
 name: Release
 
