@@ -1,8 +1,6 @@
 package fileaccess
 
 import (
-	"crypto/sha256"
-	"fmt"
 	"io/fs"
 	"maps"
 	"os"
@@ -16,8 +14,8 @@ import (
 )
 
 // Files that a deploy has uploaded are not data until a task changes them, because the managers have them too. If
-// their node is lost, the task can start elsewhere. The leader asks for that every few seconds, so the files are
-// hashed only when their metadata has changed.
+// their node is lost, the task can start elsewhere. The leader asks for that every few seconds, so a file is
+// hashed only when its metadata has changed.
 
 const (
 	// settled is how old a change time must be to show later changes: the kernel's clock for files is coarse.
@@ -44,9 +42,15 @@ type uploadAnswer struct {
 	given   filetree.State
 	version string
 	reowned bool
-	// stamp stands for the metadata of the files. It is empty if they must be hashed again.
-	stamp string
+	// sums has the files that were hashed.
+	sums  map[fileStamp]string
 	until time.Time
+}
+
+// fileStamp stands for a file's content. No program can set the time of a change.
+type fileStamp struct {
+	inode         uint64
+	size, changed int64
 }
 
 // Unchanged returns the version that a deploy has put into a volume's directory, if its files are still exactly those.
@@ -62,7 +66,7 @@ func (u *Uploads) Unchanged(dir string) (version string, reowned bool) {
 	began := time.Now()
 	answer := u.answers[dir]
 	if !answer.given.Since.Equal(given.Since) {
-		answer = uploadAnswer{given: given} // a deploy has come in between
+		answer = uploadAnswer{given: given, sums: answer.sums} // a deploy has come in between
 	}
 	if !began.Before(answer.until) {
 		u.update(&answer, dir)
@@ -84,11 +88,8 @@ func (u *Uploads) update(a *uploadAnswer, dir string) {
 	l, ok := listUploads(dir, u.IsTransient)
 	files := l.files
 	a.reowned = l.owners.differFromFirst(dir)
-	if ok && l.stamp != "" && l.stamp == a.stamp {
-		return
-	}
-	a.version = ""
-	a.stamp = ""
+	known := a.sums
+	a.version, a.sums = "", map[fileStamp]string{}
 	root, err := rootfs.Open(dir)
 	if err != nil {
 		return
@@ -105,19 +106,24 @@ func (u *Uploads) update(a *uploadAnswer, dir string) {
 			files = append(files, f)
 		}
 	}
-	for i := range files {
-		files[i].Sum = sumOf(root, files[i].Path)
+	for i, f := range files {
+		stamp, isSettled := l.stamps[f.Path]
+		if files[i].Sum = known[stamp]; files[i].Sum == "" {
+			files[i].Sum = sumOf(root, f.Path)
+		}
+		if isSettled {
+			a.sums[stamp] = files[i].Sum
+		}
 	}
 	a.version = filetree.Version(files)
-	a.stamp = l.stamp
 }
 
 // uploadList describes the files of a volume without their content.
 type uploadList struct {
 	files, transient []filetree.File
 	owners           owners
-	// stamp is empty if a file has only just changed.
-	stamp string
+	// stamps lacks the files that have only just changed.
+	stamps map[string]fileStamp
 }
 
 // listUploads lists the files below dir. ok is false if that fails, or if they are more than a deploy can upload.
@@ -128,9 +134,8 @@ func listUploads(dir string, isTransient func(fs.DirEntry) bool) (l uploadList, 
 	}
 	defer root.Close()
 	var used filetree.Usage
-	var newest time.Time
-	hash := sha256.New()
-	l.owners = owners{}
+	began := time.Now()
+	l.owners, l.stamps = owners{}, map[string]fileStamp{}
 	err = fs.WalkDir(root.FS(), ".", func(name string, d fs.DirEntry, err error) error {
 		if err != nil {
 			return err
@@ -155,15 +160,10 @@ func listUploads(dir string, isTransient func(fs.DirEntry) bool) (l uploadList, 
 			l.files = append(l.files, f)
 		}
 		stat, _ := info.Sys().(*syscall.Stat_t) // on Linux it is nothing else
-		changed := time.Unix(stat.Ctim.Unix())
-		if changed.After(newest) {
-			newest = changed
+		if changed := time.Unix(stat.Ctim.Unix()); began.Sub(changed) > settled {
+			l.stamps[name] = fileStamp{inode: stat.Ino, size: f.Size, changed: changed.UnixNano()}
 		}
-		_, err = fmt.Fprintf(hash, "%q %d %d %d\n", name, stat.Ino, f.Size, changed.UnixNano())
-		return err
+		return nil
 	})
-	if time.Since(newest) > settled {
-		l.stamp = string(hash.Sum(nil))
-	}
 	return l, err == nil && used.Fits()
 }

@@ -6,6 +6,8 @@ import (
 	"path"
 	"syscall"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"skep/exec/containers/fileaccess"
 )
@@ -51,4 +53,32 @@ func TestUploads_AreUnchangedUntilATaskWrites(t *testing.T) {
 			t.Errorf("after %s: got version %q, and other owners: %t", name, got, reowned)
 		}
 	}
+}
+
+func TestUploads_ReadOnlyWhatADeployHasChanged(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		time.Sleep(time.Until(time.Date(2200, 1, 1, 0, 0, 0, 0, time.UTC))) // so that the files are old
+		first := folder{"site.conf": "one", "sub/page": "two"}
+		s, uploads := newSite(t, first), &fileaccess.Uploads{IsTransient: func(fs.DirEntry) bool { return false }}
+		uploads.Unchanged(s.dir)
+		second := first.with(folder{"site.conf": "edited"})
+		s.update(second, second)
+
+		reads, err := syscall.InotifyInit1(syscall.IN_NONBLOCK | syscall.IN_CLOEXEC)
+		s.must(err)
+		defer syscall.Close(reads)
+		_, err = syscall.InotifyAddWatch(reads, s.dir+"/sub/page", syscall.IN_ACCESS)
+		s.must(err)
+		if got, _ := uploads.Unchanged(s.dir); got != second.version() {
+			t.Errorf("after a deploy: got version %q, want %q", got, second.version())
+		}
+		if n, _ := syscall.Read(reads, make([]byte, 1024)); n > 0 {
+			t.Error("a file that the deploy has not changed was read again")
+		}
+
+		s.write(folder{"sub/page": "a task's"})
+		if got, _ := uploads.Unchanged(s.dir); got != "" {
+			t.Errorf("after a task's edit: got version %q", got)
+		}
+	})
 }
