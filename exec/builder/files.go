@@ -125,7 +125,7 @@ func (j *job) attach(ctx context.Context, f *files) error {
 	return err
 }
 
-// emptyContext makes the directory of a kept context anew.
+// emptyContext replaces the directory of a kept context with an empty one.
 func emptyContext(dir string) error {
 	return errors.Join(os.RemoveAll(dir), os.Mkdir(dir, 0o700), os.Chmod(dir, 0o755))
 }

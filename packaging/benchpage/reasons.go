@@ -17,7 +17,7 @@ const (
 	whyRemoval     = "Each removal rewrites the one file with all names, so that a crash never leaves half a change, and lists all blobs. Both take time for each image."
 	whyVolumeCp    = "The client is docker's `cp`, whose archiver checks each element of each path. In a profile by `perf`, it took 2.5 s of processor time to pack and 5 s to unpack, and the node 2.5 s and 0.8 s."
 	whyServices    = "Each container has the addresses of all services on its network, so each new service changes a table in each of them: a sixth of the node's processor time in a profile by `perf`. " +
-		"A quarter went to looking for the ports of young tasks, which goes on for longer in a longer deploy."
+		"A quarter went to looking for the ports of recently started tasks, which goes on for longer in a longer deploy."
 	whyNginx = "In a profile by `perf`, system calls took 40 % of the proxy's processor time, and the rest was spread over net/http's server, TLS and the scheduler. " +
 		"Garbage collection took under 2 %. Coming closer would take an HTTP server of our own."
 	whyFollower = "A follower asks the leader twice for a write, once to read and once to commit, and then waits to hear of the commit. " +

@@ -6,6 +6,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -41,11 +42,10 @@ func (c *buildCli) sendChanges(run func(*cobra.Command, []string) error) func(*c
 	return func(cmd *cobra.Command, args []string) (err error) {
 		file, _ := cmd.Flags().GetString("file") // the command has these flags
 		isQuiet, _ := cmd.Flags().GetBool("quiet")
-		if c.changed, err = c.readContext(cmd.Context(), args[0], file, isQuiet); err != nil {
-			return err
-		}
-		if c.changed == nil {
+		if c.changed, err = c.readContext(cmd.Context(), args[0], file, isQuiet); errors.Is(err, errWholeContext) {
 			return run(cmd, args)
+		} else if err != nil {
+			return err
 		}
 		c.changed.isCompressed, _ = cmd.Flags().GetBool("compress")
 		_ = cmd.Flags().Set("file", "")
@@ -63,15 +63,21 @@ func (c *buildCli) In() *streams.In {
 	return streams.NewIn(io.NopCloser(&empty))
 }
 
-// readContext returns nil if Docker's command has to send the context: it is no directory, the server keeps none, or
+// errWholeContext means that Docker's command has to send the context: it is no directory, the server keeps none, or
 // there is a fault, for which that command has the messages.
+var errWholeContext = errors.New("the context must be sent whole")
+
+// readContext hashes a context, and reads its Dockerfile.
 func (c *buildCli) readContext(ctx context.Context, arg, file string, isQuiet bool) (*changedContext, error) {
 	if kind, err := build.DetectContextType(arg); err != nil || kind != build.ContextTypeLocal {
-		return nil, nil //nolint:nilnil,nilerr // as the comment says
+		return nil, errWholeContext
 	}
 	dir, dockerfile, err := build.GetContextFromLocalDir(arg, file)
-	if _, lacksOwnRules := os.Lstat(filepath.Join(dir, dockerfile+buildspec.IgnoreFile)); err != nil || lacksOwnRules == nil {
-		return nil, nil //nolint:nilnil,nilerr // the node applies the Dockerfile's own ignore file to a whole context
+	if err != nil {
+		return nil, errWholeContext
+	}
+	if _, err = os.Lstat(filepath.Join(dir, dockerfile+buildspec.IgnoreFile)); err == nil {
+		return nil, errWholeContext // the node applies the Dockerfile's own ignore file to a whole context
 	}
 	changed := &changedContext{name: fmt.Sprintf("%.16x", sha256.Sum256([]byte(dir))), dockerfileName: filepath.ToSlash(dockerfile)}
 	if err = apiclient.Get(ctx, c.Cli.Client(), apiclient.Query(buildspec.SectionsPath, "name", changed.name), &changed.present); err == nil {
@@ -86,7 +92,7 @@ func (c *buildCli) readContext(ctx context.Context, arg, file string, isQuiet bo
 	case ctx.Err() != nil:
 		return nil, context.Cause(ctx)
 	case err != nil:
-		return nil, nil //nolint:nilnil,nilerr // as the comment says
+		return nil, errWholeContext
 	case file == "-":
 		changed.dockerfileName = "Dockerfile"
 		changed.dockerfile, err = plaintext.ReadAll(c.Cli.In(), "the Dockerfile", buildspec.MaxDockerfile)
