@@ -9,6 +9,7 @@ import (
 	"skep/admin"
 	"skep/admin/engine/pipeline"
 	"skep/store"
+	"skep/store/labelspec"
 	"skep/store/object"
 )
 
@@ -18,6 +19,7 @@ func (a *API) writeStep() pipeline.Step {
 		switch {
 		case c.Spec == nil:
 			tx.Delete(c.Old)
+			endRuns(c.State, tx, c.Old)
 		case c.Old == nil:
 			c.New = store.CreateService(tx, *c.Spec, c.Auth)
 			presetEndpoint(c.New)
@@ -30,6 +32,16 @@ func (a *API) writeStep() pipeline.Step {
 		}
 		return nil
 	}}
+}
+
+// endRuns removes the commands that "skep stack run" has started for a service. They would keep its networks and
+// secrets in use, and so make the removal of its stack fail halfway.
+func endRuns(s *store.Snapshot, tx *store.Tx, of *object.Service) {
+	for run := range s.Services.All() {
+		if labelspec.IsRun(run.Spec.Annotations) && run.Spec.Labels[labelspec.Run] == of.Spec.Name {
+			tx.Delete(run)
+		}
+	}
 }
 
 // versionStep refuses an update whose caller has not seen the present spec. The transaction checks that again, but
