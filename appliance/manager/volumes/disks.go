@@ -1,12 +1,15 @@
 package volumes
 
 import (
+	"iter"
 	"maps"
 	"math"
 	"slices"
 	"time"
 
 	"skep/appliance/wire/volumerpc"
+	"skep/store/object"
+	rules "skep/store/volumes"
 )
 
 // The leader learns what is on a node's disk from its inventory, the list of its volume directories. This file caches
@@ -58,6 +61,8 @@ type disks struct {
 	busy    map[place]int
 	// quick has the last quick sync that has reached a place.
 	quick map[place]quickResult
+	// filling has the homes that waited for their first files in the last pass.
+	filling map[place]bool
 }
 
 func newDisks() *disks {
@@ -87,6 +92,20 @@ func (d *disks) end(p place) {
 func (d *disks) invalidate(p place) {
 	d.touched[p] = d.tick()
 	d.markStale(p.node)
+}
+
+// noteFills treats a client's upload of a volume's first files as a step. An inventory from the middle of it would show
+// the files as data.
+func (d *disks) noteFills(volumes iter.Seq[*object.Volume]) {
+	before := d.filling
+	d.filling = map[place]bool{}
+	for v := range volumes {
+		if home := (place{v.ID, v.Home}); rules.Unfilled(v) {
+			d.filling[home] = true
+		} else if before[home] {
+			d.invalidate(home)
+		}
+	}
 }
 
 // markStale makes the loop request a node's inventory again. The present one stays valid until then.

@@ -96,6 +96,7 @@ func (ctl *controller) runPass(ctx context.Context, s *store.Snapshot) (next tim
 		return next, nil
 	}
 	ctl.forgetAbsent(s.Nodes.Get)
+	ctl.disks.noteFills(s.Volumes.All())
 	ctl.serveLeases(ctx, s)
 	p := newPass(s, ctl.disks, time.Now())
 	p.results = ctl.results
