@@ -131,6 +131,9 @@ const (
 	// RunSize is the terminal size of the one-off command.
 	// See: docs/services.md#run-one-command
 	RunSize = "skep.run.size"
+	// RunStack is the stack of the one-off command.
+	// See: docs/services.md#run-one-command
+	RunStack = "skep.run.stack"
 	// RunTrial marks a task of a service's old version, which the leader tries before a rollback. It has the service's routes.
 	// See: docs/deploy.md#after-the-deploy
 	RunTrial = "skep.run.trial"

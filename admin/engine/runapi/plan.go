@@ -34,7 +34,7 @@ func plan(s *store.Snapshot, svc *object.Service, req api.RunRequest) (spec swar
 	spec = swarm.ServiceSpec{
 		Annotations: swarm.Annotations{
 			Name:   fmt.Sprintf("%s%.40s-%.8s", labelspec.RunPrefix, svc.Spec.Name, ident.NewID()),
-			Labels: map[string]string{labelspec.Run: svc.Spec.Name},
+			Labels: map[string]string{labelspec.Run: svc.Spec.Name, labelspec.RunStack: svc.Spec.Labels[labelspec.Stack]},
 		},
 		TaskTemplate: object.Copy(svc.Spec.TaskTemplate),
 		Mode:         swarm.ServiceMode{ReplicatedJob: &swarm.ReplicatedJob{}},

@@ -72,7 +72,7 @@ func TestPlan_TakesNoTrafficAndWritesNoData(t *testing.T) {
 	}
 	c, n := spec.TaskTemplate.ContainerSpec, spec.TaskTemplate.Networks[0]
 	for what, holds := range map[string]bool{
-		"it is a run, and of no stack":  labelspec.IsRun(spec.Annotations) && len(spec.Labels) == 1,
+		"it is a run, and of no stack":  labelspec.IsRun(spec.Annotations) && len(spec.Labels) == 2 && spec.Labels[labelspec.Stack] == "",
 		"no ports":                      len(spec.EndpointSpec.Ports) == 0,
 		"no alias and no fixed address": n.Target == "net" && len(n.Aliases)+len(n.DriverOpts) == 0,
 		"only Skep's labels":            len(c.Labels) == 1 && c.Labels[labelspec.ShmSize] == "1g",

@@ -125,7 +125,7 @@ func (s *session) follow(ctx context.Context, own *runTask, look func(*store.Sna
 		t, hasTask := ch.Snapshot.Tasks.Get(own.id)
 		taskRemoved := !hasTask && own.id != ""
 		if !exists || taskRemoved {
-			return errors.New("the command is stopped, because its service or its job was removed")
+			return errors.New("the command is stopped, because its stack or its job was removed")
 		}
 		if hasTask {
 			if done, err := look(ch.Snapshot, t); done {

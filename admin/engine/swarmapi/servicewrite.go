@@ -34,13 +34,24 @@ func (a *API) writeStep() pipeline.Step {
 	}}
 }
 
-// endRuns removes the commands that "skep stack run" has started for a service. They would keep its networks and
-// secrets in use, and so make the removal of its stack fail halfway.
-func endRuns(s *store.Snapshot, tx *store.Tx, of *object.Service) {
-	for run := range s.Services.All() {
-		if labelspec.IsRun(run.Spec.Annotations) && run.Spec.Labels[labelspec.Run] == of.Spec.Name {
-			tx.Delete(run)
+// endRuns removes the commands of "skep stack run" together with the last service of their stack. They would keep its
+// networks and secrets in use, and so make its removal fail halfway.
+func endRuns(s *store.Snapshot, tx *store.Tx, removed *object.Service) {
+	stack := removed.Spec.Labels[labelspec.Stack]
+	if stack == "" {
+		return
+	}
+	var runs []*object.Service
+	for o := range s.Services.All() {
+		if o.ID != removed.ID && o.Spec.Labels[labelspec.Stack] == stack {
+			return
 		}
+		if labelspec.IsRun(o.Spec.Annotations) && o.Spec.Labels[labelspec.RunStack] == stack {
+			runs = append(runs, o)
+		}
+	}
+	for _, run := range runs {
+		tx.Delete(run)
 	}
 }
 

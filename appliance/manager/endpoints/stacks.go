@@ -16,9 +16,7 @@ func memberOf(snap *store.Snapshot, svc *object.Service) *wire.Member {
 	stack, task := svc.Spec.Labels[labelspec.Stack], &svc.Spec.TaskTemplate
 	// A one-off command, such as a migration, has no stack's label, but must find the same database as its service.
 	if labelspec.IsRun(svc.Spec.Annotations) {
-		if of, err := snap.Services.Find(svc.Spec.Labels[labelspec.Run]); err == nil {
-			stack = of.Spec.Labels[labelspec.Stack]
-		}
+		stack = svc.Spec.Labels[labelspec.RunStack]
 	}
 	if stack == "" || len(task.Networks) == 0 {
 		return nil
