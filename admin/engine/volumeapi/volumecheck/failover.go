@@ -31,7 +31,7 @@ func failovers(f problems.Facts, v *api.Volume) (all []problems.Problem) {
 		all = append(all, problems.New(problems.VolumeFailedOver, v.Name, last.From, timestamp(last.LostFrom), timestamp(until)).
 			WithPart(timestamp(last.At)).WithSince(last.At).
 			WithDetails(fmt.Sprintf("%s was last heard from at %s, and accepted later writes only if it was disconnected and kept running", last.From, timestamp(last.LostUntil)),
-				"once that node is back, its data, which includes the missing writes, is kept as a local volume until you promote or discard it; the volume does not move back").
+				"if that node comes back, its data, which includes the missing writes, is kept as a local volume until you promote or discard it; the volume does not move back").
 			WithHint("skep volume ls --all"))
 	}
 	status := v.Failover
