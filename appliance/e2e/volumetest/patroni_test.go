@@ -184,10 +184,14 @@ func (p *patroni) restoreOldReplica() {
 	}
 	p.outage(func() {
 		p.Shell(p.manager, "skep volume restore store_postgres-"+p.awaitReplicas()["Replica"])
-		if !nodetest.Eventually(func() bool {
+		hasNoticed := func() bool {
 			return strings.Contains(p.skep().Run("service", "logs", "store_postgres"), "copies its data again")
-		}) {
-			p.tb.Fatal(p.logs())
+		}
+		// The standby watches itself for 40 seconds after it has started, which leaves too little of one timeout.
+		for round := 1; !nodetest.Eventually(hasNoticed); round++ {
+			if round == 3 {
+				p.tb.Fatal(p.logs())
+			}
 		}
 		p.awaitReplicas()
 	})
