@@ -55,7 +55,7 @@ func serviceFacts(snap *store.Snapshot, id string, svc *object.Service) (facts [
 	if ports := privatePorts(snap, svc); len(ports) > 0 {
 		facts = append(facts, wire.EdgeFact{ID: id + "/private", Private: &wire.Private{Service: svc.ID, Ports: ports}})
 	}
-	if m := memberOf(snap, svc); m != nil {
+	if m := memberOf(svc); m != nil {
 		facts = append(facts, wire.EdgeFact{ID: id + "/member", Member: m})
 	}
 	if httproute.Proxy(snap) == nil {

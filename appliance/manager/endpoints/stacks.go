@@ -5,14 +5,13 @@ import (
 	"strings"
 
 	"skep/appliance/wire"
-	"skep/store"
 	"skep/store/labelspec"
 	"skep/store/object"
 	"skep/store/volumes"
 )
 
 // memberOf returns the stack of a service and its names there, or nil if it is in no stack or has no DNS names.
-func memberOf(snap *store.Snapshot, svc *object.Service) *wire.Member {
+func memberOf(svc *object.Service) *wire.Member {
 	stack, task := svc.Spec.Labels[labelspec.Stack], &svc.Spec.TaskTemplate
 	// A one-off command, such as a migration, has no stack's label, but must find the same database as its service.
 	if labelspec.IsRun(svc.Spec.Annotations) {
