@@ -51,7 +51,7 @@ func (h *Host) DataDirs(ctx context.Context, m volumerpc.Measure) (all []rules.D
 	}
 	all = h.appendEarlierStates(all)
 	if m.All {
-		h.noteListed(all)
+		h.listed.add(all)
 	}
 	return all
 }

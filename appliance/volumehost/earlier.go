@@ -7,10 +7,10 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"os"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"skep/exec/room"
@@ -71,8 +71,8 @@ type history struct {
 	prepared sync.Map
 	// joinTried has when the join of each past began, by its directory.
 	joinTried sync.Map
-	// listed is the response when a user last asked for all data.
-	listed atomic.Pointer[listing]
+	// listed has the states that users have seen when they asked for all data.
+	listed listing
 }
 
 // histories returns the directories that have earlier states, or have had some.
@@ -117,24 +117,34 @@ const (
 	mostWhileChoosing = 100
 )
 
-// listing has the instants that a user was shown at a time.
+// listing has when a user was last shown each instant. A response can miss states that are being merged or joined, so
+// it does not replace the earlier ones.
 type listing struct {
-	at       time.Time
-	instants map[int64]bool
+	mu    sync.Mutex
+	shown map[int64]time.Time
 }
 
-func (h *history) noteListed(dirs []rules.DataDir) {
-	l := &listing{at: time.Now(), instants: map[int64]bool{}}
-	for _, d := range dirs {
-		l.instants[d.Taken] = true
+func (l *listing) add(dirs []rules.DataDir) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.shown == nil {
+		l.shown = map[int64]time.Time{}
 	}
-	h.listed.Store(l)
+	maps.DeleteFunc(l.shown, func(_ int64, at time.Time) bool { return time.Since(at) >= timeToChoose })
+	for _, d := range dirs {
+		l.shown[d.Taken] = time.Now()
+	}
+}
+
+// has reports whether a user may still be choosing an instant.
+func (l *listing) has(taken int64) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return time.Since(l.shown[taken]) < timeToChoose
 }
 
 // thin deletes the earlier states of a copy that the rules of retention.go no longer keep.
 func (h *history) thin(ctx context.Context, held volumes.Held) error {
-	listed := h.listed.Load()
-	isChoosing := listed != nil && time.Since(listed.at) < timeToChoose
 	wanted := h.keptByOtherVolumes(held)
 	if b := h.bases.of(held.ID); b != nil {
 		wanted[b.since] = true
@@ -144,12 +154,9 @@ func (h *history) thin(ctx context.Context, held volumes.Held) error {
 			wanted[b.state.Taken] = true
 		}
 		instants := slices.DeleteFunc(surplus(moments(states), held.Taken), func(taken int64) bool { return wanted[taken] })
-		if !isChoosing {
-			return instants
-		}
 		// The states of later syncs go as usual. With a sync every second, they would soon crowd out the listed ones.
-		unlisted := slices.DeleteFunc(slices.Clone(instants), func(taken int64) bool { return listed.instants[taken] })
-		shown := slices.DeleteFunc(instants, func(taken int64) bool { return !listed.instants[taken] })
+		unlisted := slices.DeleteFunc(slices.Clone(instants), h.listed.has)
+		shown := slices.DeleteFunc(instants, func(taken int64) bool { return slices.Contains(unlisted, taken) })
 		tooMany := max(len(states)-len(unlisted)-mostWhileChoosing, 0)
 		return append(unlisted, shown[:min(len(shown), tooMany)]...)
 	})
