@@ -74,9 +74,14 @@ func TestYear_NeedsNobodyUntilTheDataOutgrowsADisk(t *testing.T) {
 	releases := max(2, *yearDeploys/len(yearStacks))
 	reboots := 0
 	for release := 1; release <= releases; release++ {
+		// The kernel stamps files with the real time, so to a node whose clock is ahead even a busy file looks idle. A
+		// backup would expect it not to change.
+		stopWrites()
 		for range daysPerRelease {
 			y.nextNight()
 		}
+		y.awaitNightWork()
+		stopWrites = y.writeWithoutFailure()
 		y.deploy(release)
 		y.visit()
 		if release%rebootEvery == 0 || release == releases {
