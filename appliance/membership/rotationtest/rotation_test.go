@@ -1,6 +1,3 @@
-// The key exchange makes no difference here, and the post-quantum one would take a tenth of the time.
-//go:debug tlsmlkem=0
-
 // Package rotationtest runs each rotation of a key or a certificate against a fault at each of its steps, in simulated
 // time. Afterwards the user's keys must unlock the managers, and the swarm must recover by itself.
 //
