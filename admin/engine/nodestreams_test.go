@@ -59,7 +59,10 @@ func (n *node) hijack(tb testing.TB, head, body string) (*net.UnixConn, *bufio.R
 	if err != nil {
 		tb.Fatal(err)
 	}
-	tb.Cleanup(func() { resp.Body.Close() })
+	tb.Cleanup(func() {
+		c.Close() // first, because closing the body reads a stream to its end
+		resp.Body.Close()
+	})
 	return c.(*net.UnixConn), r, answer{resp.Status, resp.StatusCode, resp.Header, resp.Body}
 }
 
