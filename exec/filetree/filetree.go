@@ -69,8 +69,13 @@ func eachEntry(packed []byte, used *Usage, visit func(h *tar.Header, content io.
 	if err != nil {
 		return fmt.Errorf("read the archive: %w", err)
 	}
+	return eachInTar(plain, true, used, visit)
+}
+
+// eachInTar is [eachEntry] for the tar of a tree, or of one of its sections. first is set if the tree begins there.
+func eachInTar(plain io.Reader, first bool, used *Usage, visit func(h *tar.Header, content io.Reader, first bool) error) error {
 	entries := tar.NewReader(plain)
-	for first := true; ; first = false {
+	for ; ; first = false {
 		h, err := entries.Next()
 		if errors.Is(err, io.EOF) && !first {
 			return nil

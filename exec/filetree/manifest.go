@@ -1,13 +1,12 @@
 package filetree
 
 import (
-	"archive/tar"
 	"bytes"
-	"cmp"
 	"compress/gzip"
 	"crypto/sha256"
 	"encoding/json"
-	"errors"
+	"encoding/json/jsontext"
+	jsonv2 "encoding/json/v2"
 	"fmt"
 	"io"
 	"io/fs"
@@ -111,7 +110,8 @@ func (m Manifest) Encode() []byte {
 func DecodeManifest(data []byte, version string) (m Manifest, _ error) {
 	plain, err := gzip.NewReader(bytes.NewReader(data))
 	if err == nil {
-		err = json.NewDecoder(io.LimitReader(plain, maxManifest)).Decode(&m)
+		// The first version of the package reads the text twice, and a check for duplicates keeps all names again.
+		err = jsonv2.UnmarshalRead(io.LimitReader(plain, maxManifest), &m, jsontext.AllowDuplicateNames(true))
 	}
 	if err != nil {
 		return m, fmt.Errorf("read the list of files: %w", err)
@@ -129,47 +129,4 @@ func (m Manifest) check(version string) error {
 		return fmt.Errorf("the files do not match version %.40s", version)
 	}
 	return nil
-}
-
-// ManifestOf returns the manifest of a packed folder, which must have the given version. packed is nil for a folder
-// without files.
-func ManifestOf(packed []byte, version string) (Manifest, error) {
-	m, _, err := ManifestAndEdits(packed, version, nil)
-	return m, err
-}
-
-// ManifestAndEdits is [ManifestOf], and also returns a tree with all directories of the folder, and with the files that
-// isEdited chooses. There is none if isEdited is nil.
-func ManifestAndEdits(packed []byte, version string, isEdited func(name, sum string) bool) (m Manifest, edits []byte, _ error) {
-	m = NewManifest(nil)
-	if packed == nil {
-		return m, nil, m.check(version)
-	}
-	var tree, content bytes.Buffer
-	zipped, _ := gzip.NewWriterLevel(&tree, gzip.BestSpeed) // the level is valid
-	w := tar.NewWriter(zipped)
-	err := eachEntry(packed, &Usage{}, func(h *tar.Header, data io.Reader, first bool) (err error) {
-		content.Reset()
-		switch rules, hasRules := h.PAXRecords[IgnoreRecord]; {
-		case hasRules && first:
-			err = json.Unmarshal([]byte(rules), &m.Ignore)
-		case h.Typeflag == tar.TypeSymlink:
-			m.Sums[pathOf(h)], err = Sum(h.FileInfo().Mode(), strings.NewReader(h.Linkname))
-		case h.Typeflag != tar.TypeDir:
-			if isEdited != nil {
-				data = io.TeeReader(data, &content)
-			}
-			m.Sums[pathOf(h)], err = Sum(h.FileInfo().Mode(), data)
-		}
-		if err != nil || isEdited == nil || !first && h.Typeflag != tar.TypeDir && !isEdited(pathOf(h), m.Sums[pathOf(h)]) {
-			return err
-		}
-		err = w.WriteHeader(&tar.Header{Typeflag: h.Typeflag, Name: h.Name, Linkname: h.Linkname, Size: h.Size, Mode: h.Mode, Uid: h.Uid, Gid: h.Gid})
-		if err == nil {
-			_, err = w.Write(content.Bytes())
-		}
-		return err
-	})
-	err = cmp.Or(errors.Join(err, m.check(version)), w.Close(), zipped.Close())
-	return m, tree.Bytes(), err
 }

@@ -45,12 +45,14 @@ func withTrees(all []containers.File, labels map[string]string) ([]containers.Fi
 // takeParts removes the parts of the tree at a target from all, and returns the remaining files and the joined archive.
 // The archive is nil if there are no parts.
 func takeParts(all []containers.File, target string) (others []containers.File, packed []byte) {
-	for part := 0; ; part++ {
-		i := slices.IndexFunc(all, func(f containers.File) bool { return f.Target == filetree.PartTarget(target, part) })
+	var parts [][]byte
+	for {
+		next := filetree.PartTarget(target, len(parts))
+		i := slices.IndexFunc(all, func(f containers.File) bool { return f.Target == next })
 		if i < 0 {
-			return all, packed
+			return all, slices.Concat(parts...)
 		}
-		packed = append(packed, all[i].Data...)
+		parts = append(parts, all[i].Data)
 		all = slices.Delete(all, i, i+1)
 	}
 }

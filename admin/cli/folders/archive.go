@@ -2,7 +2,6 @@ package folders
 
 import (
 	"archive/tar"
-	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -175,8 +174,8 @@ func (a archive) addMissing(seen map[string]bool, visit func(*tar.Header, string
 	return nil
 }
 
-// each calls visit with each entry, and with its content or, for a link, its target.
-func (a archive) each(visit func(h *tar.Header, content io.Reader) error) error {
+// each is [archive.walk] with all that the tar has beside the files.
+func (a archive) each(visit func(h *tar.Header, file string) error) error {
 	withRules := func(h *tar.Header) *tar.Header {
 		if a.ignore != nil && h.Name == filetree.Top {
 			rules, _ := json.Marshal(a.ignore) //nolint:errchkjson // texts cannot fail
@@ -185,46 +184,47 @@ func (a archive) each(visit func(h *tar.Header, content io.Reader) error) error 
 		return h
 	}
 	if a.belowTop {
-		if err := visit(withRules(&tar.Header{Name: path.Dir(a.top), Typeflag: tar.TypeDir, Mode: 0o755}), strings.NewReader("")); err != nil {
+		if err := visit(withRules(&tar.Header{Name: path.Dir(a.top), Typeflag: tar.TypeDir, Mode: 0o755}), ""); err != nil {
 			return err
 		}
 	}
-	return a.walk(func(h *tar.Header, file string) error {
-		if file == "" {
-			return visit(withRules(h), strings.NewReader(h.Linkname))
-		}
-		if data, ok := a.snapshot.content(file); ok && int64(len(data)) == h.Size {
-			return visit(withRules(h), bytes.NewReader(data))
-		}
-		f, err := localfiles.Open(file)
-		if err != nil {
-			return err
-		}
-		defer f.Close()
-		content := &io.LimitedReader{R: f, N: h.Size}
-		if err = visit(withRules(h), content); err == nil && content.N > 0 {
-			return errChanged(file)
-		}
+	return a.walk(func(h *tar.Header, file string) error { return visit(withRules(h), file) })
+}
+
+// writeEntry adds an entry of [archive.each] to a tar.
+func (a archive) writeEntry(w *tar.Writer, h *tar.Header, file string) error {
+	if err := w.WriteHeader(h); err != nil || file == "" {
 		return err
-	})
+	}
+	return a.copyContent(w, file, h.Size)
+}
+
+// copyContent writes the first bytes of a file, which must have so many.
+func (a archive) copyContent(to io.Writer, file string, size int64) error {
+	if f := a.snapshot.loaded(file); f != nil && int64(len(f.data)) == size {
+		_, err := to.Write(f.data)
+		return err
+	}
+	f, err := localfiles.Open(file)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	content := &io.LimitedReader{R: f, N: size}
+	if err = filetree.Copy(to, content); err == nil && content.N > 0 {
+		return errChanged(file)
+	}
+	return err
 }
 
 func errChanged(name string) error {
 	return fmt.Errorf("%s has changed while it was read: stop the program that writes it", name)
 }
 
-// writeEntry adds an entry of [archive.each] to a tar.
-func writeEntry(w *tar.Writer, h *tar.Header, content io.Reader) error {
-	if err := w.WriteHeader(h); err != nil || h.Size == 0 {
-		return err
-	}
-	return filetree.Copy(w, content)
-}
-
 // write writes the archive as a tar.
 func (a archive) write(to io.Writer) error {
 	w := tar.NewWriter(to)
-	if err := a.each(func(h *tar.Header, content io.Reader) error { return writeEntry(w, h, content) }); err != nil {
+	if err := a.each(func(h *tar.Header, file string) error { return a.writeEntry(w, h, file) }); err != nil {
 		return err
 	}
 	return w.Close()

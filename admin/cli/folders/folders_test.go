@@ -193,7 +193,8 @@ func TestVersion_TravelsWithoutLargeIgnoredFiles(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	m, err := filetree.ManifestOf(p.parts.unsent[p.Unsent()[0]], p.volumes[0].here.version)
+	scan, err := filetree.ScanTree(p.parts.unsent[p.Unsent()[0]], p.volumes[0].here.version, nil, nil)
+	m := scan.Manifest
 	if got := slices.Sorted(maps.Keys(m.Sums)); err != nil || !slices.Equal(got, []string{".gitignore", "1.sql", "cache/.gitignore", "vendor/lib"}) || !m.Ignore.Matcher()("uploads/new", false) {
 		t.Errorf("the node gets %v with the rules %v: %v", got, m.Ignore, err)
 	}

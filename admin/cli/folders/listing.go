@@ -2,7 +2,6 @@ package folders
 
 import (
 	"archive/tar"
-	"bytes"
 	"io/fs"
 	"path"
 	"strings"
@@ -62,8 +61,8 @@ func (a archive) list() (listing, error) {
 		if f.onDisk != "" {
 			a.snapshot.load(f.onDisk, f.Size)
 		}
-		if data, ok := a.snapshot.content(f.onDisk); ok {
-			f.Sum, err = filetree.Sum(f.mode, bytes.NewReader(data))
+		if loaded := a.snapshot.loaded(f.onDisk); loaded != nil {
+			f.Sum = loaded.sum(f.mode)
 		} else {
 			f.Sum, err = f.sum()
 		}

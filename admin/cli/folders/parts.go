@@ -26,44 +26,48 @@ import (
 // parts collects the secrets of one deploy.
 type parts struct {
 	stack string
-	// existing are the stack's secrets, packed has the data of all that was packed, and unsent that of the parts which
+	// existing are the stack's secrets, packed has the parts of all that was packed, and unsent the data of those which
 	// services get and the swarm lacks. labels are added to the parts. All are by name.
-	existing       map[string]swarm.Secret
-	packed, unsent map[string][]byte
-	labels         map[string]map[string]string
+	existing map[string]swarm.Secret
+	packed   map[string]part
+	unsent   map[string][]byte
+	labels   map[string]map[string]string
 	// load is the size of each service's parts so far.
 	load map[*types.ServiceConfig]int
 }
 
 func newParts(s *mounts.Swarm) parts {
 	return parts{
-		stack: s.Stack, existing: s.Secrets, packed: map[string][]byte{}, unsent: map[string][]byte{},
+		stack: s.Stack, existing: s.Secrets, packed: map[string]part{}, unsent: map[string][]byte{},
 		labels: map[string]map[string]string{}, load: map[*types.ServiceConfig]int{},
 	}
 }
 
 // pack compresses an archive, and returns the names of its parts and the version of its files.
 func (p parts) pack(a archive) (names []string, version string, _ error) {
-	all, version, err := a.pack()
-	for _, data := range all {
-		name := api.PartName(p.stack, data)
-		p.packed[name] = data
-		names = append(names, name)
+	cache := sectionsFile(p.stack, a.source)
+	all, version, sections, err := a.pack(p.stack, readSections(cache, p.existing))
+	sections.write(cache)
+	for _, one := range all {
+		p.packed[one.Name] = one
+		names = append(names, one.Name)
 	}
 	return names, version, err
 }
+
+func (p parts) isPacked(name string) bool { return p.packed[name].Name != "" }
 
 // size returns the compressed size of a tree. If nothing records that, its parts are full, and the last counts as empty.
 func (p parts) size(names []string) (size int) {
 	if len(names) == 0 {
 		return 0
 	}
-	if last := names[len(names)-1]; p.packed[last] == nil {
+	if last := names[len(names)-1]; !p.isPacked(last) {
 		recorded, _ := strconv.Atoi(p.existing[last].Spec.Labels[labelspec.FilesSize]) // 0 without the label
 		return cmp.Or(recorded, (len(names)-1)*filetree.PartSize)
 	}
 	for _, name := range names {
-		size += len(p.packed[name])
+		size += p.packed[name].Size
 	}
 	return size
 }
@@ -85,12 +89,12 @@ func (p parts) fits(s *types.ServiceConfig, names []string) bool {
 // give notes that a service gets a tree.
 func (p parts) give(s *types.ServiceConfig, names []string) {
 	p.load[s] += p.size(names)
-	if len(names) > 1 && p.packed[names[len(names)-1]] != nil {
+	if len(names) > 1 && p.isPacked(names[len(names)-1]) {
 		p.label(names, labelspec.FilesSize, strconv.Itoa(p.size(names)))
 	}
 	for _, name := range names {
-		if _, exists := p.existing[name]; !exists && p.packed[name] != nil {
-			p.unsent[name] = p.packed[name]
+		if _, exists := p.existing[name]; !exists && p.isPacked(name) {
+			p.unsent[name] = p.packed[name].data
 		}
 	}
 }

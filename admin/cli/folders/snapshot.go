@@ -1,6 +1,7 @@
 package folders
 
 import (
+	"bytes"
 	"io"
 	"io/fs"
 	"os"
@@ -16,7 +17,7 @@ import (
 // snapshot remembers what was read of a local path. A deploy passes over its files several times, to measure, hash and
 // pack them, and the system calls would take most of each pass. A nil snapshot remembers nothing.
 type snapshot struct {
-	// dirs has the entries of directories, and contents the data of files, by their paths.
+	// dirs has the entries of directories, and contents a [loadedFile] for files, by their paths.
 	dirs, contents sync.Map
 	size           atomic.Int64
 }
@@ -63,13 +64,30 @@ type snapshotEntry struct {
 
 func (e snapshotEntry) Info() (fs.FileInfo, error) { return e.info() }
 
-// content returns the data of a file, if the snapshot has it.
-func (s *snapshot) content(file string) (data []byte, ok bool) {
+// loadedFile is the content of a regular file.
+type loadedFile struct {
+	data []byte
+	// hashed is the latest result of sum, for the mode hashedAs.
+	hashed   string
+	hashedAs fs.FileMode
+}
+
+// sum returns [filetree.File.Sum]. Only one pass may use a file at a time.
+func (f *loadedFile) sum(mode fs.FileMode) string {
+	if f.hashed == "" || f.hashedAs != mode {
+		f.hashed, _ = filetree.Sum(mode, bytes.NewReader(f.data)) // memory cannot fail
+		f.hashedAs = mode
+	}
+	return f.hashed
+}
+
+// loaded returns a file, or nil if the snapshot lacks it.
+func (s *snapshot) loaded(file string) (f *loadedFile) {
 	if s != nil {
 		known, _ := s.contents.Load(file)
-		data, ok = known.([]byte)
+		f, _ = known.(*loadedFile)
 	}
-	return data, ok
+	return f
 }
 
 // keep remembers an open file of some size, unless that would be more than a deploy can send, or the file has shrunk.
@@ -79,13 +97,13 @@ func (s *snapshot) keep(f *os.File, size int64) {
 	}
 	data := make([]byte, size)
 	if _, err := io.ReadFull(f, data); err == nil {
-		s.contents.Store(f.Name(), data)
+		s.contents.Store(f.Name(), &loadedFile{data: data})
 	}
 }
 
 // load is [snapshot.keep] for a file that is not open. Whoever reads the file next reports an error.
 func (s *snapshot) load(file string, size int64) {
-	if _, has := s.content(file); has || s == nil {
+	if s == nil || s.loaded(file) != nil {
 		return
 	}
 	if f, err := localfiles.Open(file); err == nil {

@@ -153,6 +153,20 @@ func (v opened) keepEncoded(version string, manifest []byte) error {
 	return durable.ReplaceVolatile(v.manifestPath(version), manifest)
 }
 
+func (v opened) indexPath() string { return filepath.Join(filepath.Dir(v.manifests), "sections") }
+
+// index returns [filetree.Scan.Index] of the volume's latest archive, or nil.
+func (v opened) index() []byte {
+	index, _ := os.ReadFile(v.indexPath()) // without it, the whole archive is read
+	return index
+}
+
+func (v opened) keepIndex(index []byte) {
+	if len(index) > 0 {
+		_ = durable.ReplaceVolatile(v.indexPath(), index) // it only saves time
+	}
+}
+
 // base returns what the volume was last given, as far as that is known, for a merge with the version next.
 func (v opened) base(ctx context.Context, next string) (filetree.Manifest, error) {
 	given, begun := v.given().Given, v.begun()

@@ -32,11 +32,12 @@ func (f *Files) Remember(volume, version string, packed []byte) error {
 	if m, _ := v.manifest(version); m.Ignore != nil {
 		return nil
 	}
-	m, err := filetree.ManifestOf(packed, version)
+	scan, err := filetree.ScanTree(packed, version, v.index(), nil)
 	if err != nil {
 		return err
 	}
-	return v.keepManifest(m)
+	defer v.keepIndex(scan.Index)
+	return v.keepManifest(scan.Manifest)
 }
 
 // Update brings a volume to a version of its folder, before a task starts. It does nothing if an edit meets a task's
@@ -84,6 +85,7 @@ func (v opened) update(staging string, p *plan) error {
 	if err := v.keepEncoded(p.version, p.manifest); err != nil || len(p.expected.Conflicts) > 0 {
 		return err
 	}
+	defer v.keepIndex(p.index) // last, so that no sync waits for it
 	defer os.RemoveAll(staging)
 	tree := filepath.Join(staging, filetree.Top)
 	if err := stage(staging, p); err != nil {

@@ -28,6 +28,8 @@ type plan struct {
 	// packed is the archive of the version, own describes it, and manifest is own in its stored form.
 	packed, manifest []byte
 	own              filetree.Manifest
+	// index is [filetree.Scan.Index] of the archive.
+	index []byte
 	// given is the volume's version. base describes that, and stored is its manifest's file, or nil if the node has none.
 	given  filetree.State
 	base   filetree.Manifest
@@ -73,7 +75,7 @@ func (v opened) plan(ctx context.Context, version string, packed []byte) (_ *pla
 		ignored := p.base.Ignore.Matcher()
 		p.unmarked = slices.DeleteFunc(unmarked(v.Root, maps.Keys(p.base.Sums)), func(name string) bool { return ignored(name, false) })
 	})
-	if err = p.read(); err != nil {
+	if err = p.read(v.index()); err != nil {
 		return nil, fmt.Errorf("read the service's secrets: %w; deploy the service again with 'skep stack deploy'", err)
 	}
 	if p.next, p.inherited, err = v.withInherited(ctx, p.own, version); err != nil {
@@ -90,18 +92,22 @@ func (v opened) plan(ctx context.Context, version string, packed []byte) (_ *pla
 }
 
 // read describes the archive, and takes the files that differ from the base for the excerpt.
-func (p *plan) read() (err error) {
-	if len(p.base.Sums) == 0 {
-		p.own, err = filetree.ManifestOf(p.packed, p.version)
+func (p *plan) read(index []byte) error {
+	var isEdited func(name, sum string) bool
+	if len(p.base.Sums) > 0 {
+		isEdited = func(name, sum string) bool { return sum != p.base.Sums[name] }
+	}
+	scan, err := filetree.ScanTree(p.packed, p.version, index, isEdited)
+	p.own, p.excerpt, p.index = scan.Manifest, scan.Edits, scan.Index
+	if isEdited == nil {
 		p.stageAll()
 		return err
 	}
-	p.own, p.excerpt, err = filetree.ManifestAndEdits(p.packed, p.version, func(name, sum string) bool {
-		if sum != p.base.Sums[name] {
+	for name, sum := range p.own.Sums {
+		if isEdited(name, sum) {
 			p.staged[name] = sum
 		}
-		return sum != p.base.Sums[name]
-	})
+	}
 	return err
 }
 

@@ -331,7 +331,8 @@ func TestUpdate_ReachesACopyOfANodesFolder(t *testing.T) {
 	checkout, node := folder{"index": "1", "private": "1", "settings": "1", "seed": "1"}, folder{"index": "1", "private": "1", "settings": "of a task"}
 	s.write(node)
 	s.must(os.Chmod(s.dir+"/index", 0o644), os.Chmod(s.dir+"/private", 0o600))
-	m, err := filetree.ManifestOf(checkout.packed(t), checkout.version())
+	scan, err := filetree.ScanTree(checkout.packed(t), checkout.version(), nil, nil)
+	m := scan.Manifest
 	s.must(err)
 	_, err = s.files.Compare(t.Context(), "data", filetree.Question{Version: checkout.version(), Merge: true, Manifest: m.Encode(), Record: true, Taken: true})
 	s.must(err)

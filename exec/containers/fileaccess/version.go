@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/containerd/errdefs"
+	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
 
 	"skep/exec/filetree"
@@ -158,15 +159,22 @@ func (f *Files) Compare(ctx context.Context, volume string, q filetree.Question)
 
 // tryMerge returns what the version of a question would change, or nil if its files are unknown.
 func (v opened) tryMerge(ctx context.Context, q filetree.Question) (_ *filetree.Change, err error) {
-	next, known := v.manifest(q.Version)
+	var next filetree.Manifest
+	var decoding errgroup.Group // beside the base, which takes as long
 	if len(q.Manifest) > 0 {
-		if next, err = filetree.DecodeManifest(q.Manifest, q.Version); err != nil {
-			return nil, errkind.Errorf(errdefs.ErrInvalidArgument, "Manifest: %v", err)
-		}
-	} else if !known {
+		decoding.Go(func() (err error) {
+			next, err = filetree.DecodeManifest(q.Manifest, q.Version)
+			return err
+		})
+	} else if stored, known := v.manifest(q.Version); known {
+		next = stored
+	} else {
 		return nil, nil
 	}
 	base, err := v.base(ctx, q.Version)
+	if invalid := decoding.Wait(); invalid != nil {
+		return nil, errkind.Errorf(errdefs.ErrInvalidArgument, "Manifest: %v", invalid)
+	}
 	if err != nil {
 		return nil, err
 	}
