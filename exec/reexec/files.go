@@ -7,6 +7,8 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"runtime"
+	"runtime/debug"
 	"slices"
 	"strconv"
 	"strings"
@@ -95,6 +97,12 @@ func (f *File) place(at string, used *filetree.Usage) (source string, err error)
 	}
 	if err = os.Mkdir(at, 0o711); err != nil { //nolint:gosec // like the tmpfs that it is in
 		return "", err
+	}
+	if isLarge := len(f.Data) > filetree.PartSize; isLarge {
+		// The creator has one thread and no garbage collection, which suits all its work but this.
+		const mostThreads = 4
+		defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(min(runtime.NumCPU(), mostThreads)))
+		defer debug.SetGCPercent(debug.SetGCPercent(100))
 	}
 	return filepath.Join(at, filetree.Top), filetree.Unpack(at, f.Data, used)
 }
