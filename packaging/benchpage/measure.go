@@ -80,7 +80,7 @@ func single() []benchmark {
 		{"appliance/e2e/volumetest", "^BenchmarkVolumePause$/^1GB$", "3x"},
 		{"appliance/e2e/volumetest", "^BenchmarkVolumePause$/^10GB$", "1x"},
 		{"appliance/e2e/volumetest", "^BenchmarkVolume(Failover|Commits|Space)$", "1x"},
-		{"appliance/e2e/volumetest", "^BenchmarkVolumeBackupSpace$", "1x"},
+		{"appliance/e2e/volumetest", "^BenchmarkVolume(BackupSpace|IdleSpace|DefaultCopy)$", "1x"},
 		{"appliance/e2e/volumetest", "^BenchmarkVolumeReboot$", "1x"},
 		{"appliance/e2e/volumetest", "^BenchmarkPatroni$", "1x"},
 		{"appliance/e2e/volumetest", "^BenchmarkVolumeMemory$", "1x"},
