@@ -6,7 +6,6 @@ import (
 	"cmp"
 	"compress/gzip"
 	"crypto/sha256"
-	"encoding/gob"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -23,9 +22,12 @@ type Scan struct {
 	Manifest Manifest
 	// Edits is a tree with all directories of the folder, and with its edited files.
 	Edits []byte
-	// Index speeds up the scan of a similar tree. It is nil for a tree of one section.
-	Index []byte
+	// Index is nil for a tree of one section.
+	Index Index
 }
+
+// Index speeds up the scan of a similar tree.
+type Index []section
 
 // section describes one gzip member of a tree.
 type section struct {
@@ -53,13 +55,10 @@ func (s section) begins(packed []byte) bool {
 // ScanTree reads a packed folder, which must have the given version. packed is nil for a folder without files. isEdited
 // chooses the files for [Scan.Edits], and may be asked twice. Without it there is no such tree. index is that of any
 // earlier scan, or nil.
-func ScanTree(packed []byte, version string, index []byte, isEdited func(name, sum string) bool) (Scan, error) {
-	s := scanner{isEdited: isEdited, manifest: NewManifest(nil)}
+func ScanTree(packed []byte, version string, index Index, isEdited func(name, sum string) bool) (Scan, error) {
+	s := scanner{isEdited: isEdited, known: index, manifest: NewManifest(nil)}
 	if packed == nil {
 		return Scan{Manifest: s.manifest}, s.manifest.check(version)
-	}
-	if gob.NewDecoder(bytes.NewReader(index)).Decode(&s.known) != nil {
-		s.known = nil // there is none, or a crash has cut it
 	}
 	var edits bytes.Buffer
 	zipped, _ := gzip.NewWriterLevel(&edits, gzip.BestSpeed) // the level is valid
@@ -68,17 +67,16 @@ func ScanTree(packed []byte, version string, index []byte, isEdited func(name, s
 	if err = cmp.Or(errors.Join(err, s.manifest.check(version)), s.edits.Close(), zipped.Close()); err != nil && s.known != nil {
 		return ScanTree(packed, version, nil, isEdited) // a damaged index must not refuse a tree
 	}
-	var next bytes.Buffer
-	if err == nil && len(s.found) > 1 {
-		err = gob.NewEncoder(&next).Encode(s.found)
+	if len(s.found) == 1 {
+		s.found = nil
 	}
-	return Scan{Manifest: s.manifest, Edits: edits.Bytes(), Index: next.Bytes()}, err
+	return Scan{Manifest: s.manifest, Edits: edits.Bytes(), Index: s.found}, err
 }
 
 type scanner struct {
 	isEdited func(name, sum string) bool
 	// known are the sections of the index, and found those of this tree that have entries.
-	known, found []section
+	known, found Index
 	manifest     Manifest
 	used         Usage
 	edits        *tar.Writer

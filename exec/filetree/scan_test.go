@@ -4,7 +4,6 @@ import (
 	"archive/tar"
 	"bytes"
 	"compress/gzip"
-	"encoding/gob"
 	"errors"
 	"io"
 	"path"
@@ -46,7 +45,7 @@ func sectioned(t *testing.T, sections ...string) (packed []byte, version string)
 	return all.Bytes(), Version(files)
 }
 
-func mustScan(t *testing.T, index []byte, isEdited func(name, sum string) bool, sections ...string) Scan {
+func mustScan(t *testing.T, index Index, isEdited func(name, sum string) bool, sections ...string) Scan {
 	t.Helper()
 	packed, version := sectioned(t, sections...)
 	scan, err := ScanTree(packed, version, index, isEdited)
@@ -56,30 +55,24 @@ func mustScan(t *testing.T, index []byte, isEdited func(name, sum string) bool, 
 	return scan
 }
 
-func editIndex(t *testing.T, index []byte, edit func([]section)) []byte {
-	t.Helper()
-	var known []section
-	var edited bytes.Buffer
-	if err := gob.NewDecoder(bytes.NewReader(index)).Decode(&known); err != nil {
-		t.Fatal(err)
-	}
-	edit(known)
-	if err := gob.NewEncoder(&edited).Encode(known); err != nil {
-		t.Fatal(err)
-	}
-	return edited.Bytes()
-}
-
 var before = []string{"/ a=1", "b/ b/c=1 b/empty/", "d=1 e=1", "f=1"}
+
+// editedIndex returns the index of before, after an edit.
+func editedIndex(t *testing.T, edit func(Index)) Index {
+	t.Helper()
+	index := mustScan(t, nil, nil, before...).Index
+	edit(index)
+	return index
+}
 
 func TestScanTree_FindsTheSameWithAnyIndex(t *testing.T) {
 	base := mustScan(t, nil, nil, before...)
-	indexes := map[string][]byte{
+	indexes := map[string]Index{
 		"the base's": base.Index, "cut": base.Index[:len(base.Index)/2],
 		"of another tree": mustScan(t, nil, nil, "/", "d=2 e=1", "g=1").Index,
-		"wrong sums":      editIndex(t, base.Index, func(s []section) { s[1].Sums[0] = "0-0" }),
-		"few sums":        editIndex(t, base.Index, func(s []section) { s[1].Sums = nil }),
-		"wrong lengths":   editIndex(t, base.Index, func(s []section) { s[1].Packed, s[2].Packed = -1, 1<<40 }),
+		"wrong sums":      editedIndex(t, func(s Index) { s[1].Sums[0] = "0-0" }),
+		"few sums":        editedIndex(t, func(s Index) { s[1].Sums = nil }),
+		"wrong lengths":   editedIndex(t, func(s Index) { s[1].Packed, s[2].Packed = -1, 1<<40 }),
 	}
 	isEdited := func(name, sum string) bool { return sum != base.Manifest.Sums[name] }
 	for _, next := range [][]string{before, {before[0], before[1], "d=2 e=1", before[3]}, {"/ a=2", before[2], ""}, {"/"}} {
@@ -95,7 +88,7 @@ func TestScanTree_FindsTheSameWithAnyIndex(t *testing.T) {
 }
 
 func TestScanTree_DoesNotReadAKnownSection(t *testing.T) {
-	index := editIndex(t, mustScan(t, nil, nil, before...).Index, func(s []section) { s[1].Dirs[1].Name = "files/from the index" })
+	index := editedIndex(t, func(s Index) { s[1].Dirs[1].Name = "files/from the index" })
 	scan := mustScan(t, index, func(name, _ string) bool { return name == "e" }, before...)
 	var got []string
 	err := eachEntry(scan.Edits, &Usage{}, func(h *tar.Header, _ io.Reader, _ bool) error {

@@ -1,8 +1,10 @@
 package fileaccess
 
 import (
+	"bytes"
 	"context"
 	"crypto/sha256"
+	"encoding/gob"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -155,15 +157,19 @@ func (v opened) keepEncoded(version string, manifest []byte) error {
 
 func (v opened) indexPath() string { return filepath.Join(filepath.Dir(v.manifests), "sections") }
 
-// index returns [filetree.Scan.Index] of the volume's latest archive, or nil.
-func (v opened) index() []byte {
-	index, _ := os.ReadFile(v.indexPath()) // without it, the whole archive is read
+// index returns that of the volume's latest archive, or nil.
+func (v opened) index() (index filetree.Index) {
+	data, _ := os.ReadFile(v.indexPath())
+	if gob.NewDecoder(bytes.NewReader(data)).Decode(&index) != nil {
+		return nil // there is none, or a crash has cut it, so the whole archive is read
+	}
 	return index
 }
 
-func (v opened) keepIndex(index []byte) {
-	if len(index) > 0 {
-		_ = durable.ReplaceVolatile(v.indexPath(), index) // it only saves time
+func (v opened) keepIndex(index filetree.Index) {
+	var data bytes.Buffer
+	if len(index) > 0 && gob.NewEncoder(&data).Encode(index) == nil {
+		_ = durable.ReplaceVolatile(v.indexPath(), data.Bytes()) // it only saves time
 	}
 }
 

@@ -28,8 +28,7 @@ type plan struct {
 	// packed is the archive of the version, own describes it, and manifest is own in its stored form.
 	packed, manifest []byte
 	own              filetree.Manifest
-	// index is [filetree.Scan.Index] of the archive.
-	index []byte
+	index            filetree.Index
 	// given is the volume's version. base describes that, and stored is its manifest's file, or nil if the node has none.
 	given  filetree.State
 	base   filetree.Manifest
@@ -92,7 +91,7 @@ func (v opened) plan(ctx context.Context, version string, packed []byte) (_ *pla
 }
 
 // read describes the archive, and takes the files that differ from the base for the excerpt.
-func (p *plan) read(index []byte) error {
+func (p *plan) read(index filetree.Index) error {
 	var isEdited func(name, sum string) bool
 	if len(p.base.Sums) > 0 {
 		isEdited = func(name, sum string) bool { return sum != p.base.Sums[name] }

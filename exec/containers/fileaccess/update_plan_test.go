@@ -63,6 +63,17 @@ func TestPrepare_GivesWayToWhatHappensBeforeTheStart(t *testing.T) {
 	}
 }
 
+func TestUpdate_ReplacesAnIndexThatWasCut(t *testing.T) {
+	one := unedited().with(folder{"index": "1"})
+	s, two := newSite(t, one), one.with(folder{"lib/5": "2"})
+	index := filepath.Join(s.files.Volumes.Staging("data"), "sections")
+	s.must(os.Truncate(index, 300))
+	s.update(two, two)
+	if info, err := os.Stat(index); err != nil || info.Size() <= 300 {
+		t.Errorf("there is no new index: %v", err)
+	}
+}
+
 func TestUpdate_FollowsWritesWhileItUnpacks(t *testing.T) {
 	one := unedited().with(folder{"index": "1", "other": "1"})
 	two := one.with(folder{"index": "2", "other": "2"})

@@ -59,6 +59,8 @@ func (f folder) packed(t *testing.T) []byte {
 		}
 		err = errors.Join(err, w.WriteHeader(&tar.Header{Name: path.Join(filetree.Top, name), Mode: 0o644, Uid: 1000, Size: int64(len(f[name]))}))
 		_, _ = io.WriteString(w, f[name])
+		err = errors.Join(err, w.Flush(), zipped.Close()) // each file ends a section, as many do in a large folder
+		zipped.Reset(&b)
 	}
 	if err = errors.Join(err, w.Close(), zipped.Close()); err != nil {
 		t.Fatal(err)
