@@ -34,9 +34,11 @@ func BenchmarkFolderEdit(b *testing.B) {
 			onSkep, onPeer := s.Nodes()[0].CLI(b, dockerCLI(b)), peer.CLI(b, dockerCLI(b))
 			onSkep.LoadBusybox()
 			onPeer.LoadBusybox()
+			// Each task tries to pull its image, and dockerd's restart does not. This registry refuses at once.
+			onSkep.Run("tag", "busybox", "localhost:1/busybox")
 			p := project{b: b, dir: b.TempDir(), cli: s.Nodes()[0].CLI(b, nodeBinary(b))}
 			p.writeMany("app", 20000)
-			p.write("compose.yaml", fmt.Sprintf("services: {web: {image: busybox, init: true, command: [sleep, 1d], volumes: ['./app:/app:%s']}}\n"+
+			p.write("compose.yaml", fmt.Sprintf("services: {web: {image: 'localhost:1/busybox', init: true, command: [sleep, 1d], volumes: ['./app:/app:%s']}}\n"+
 				"x-skep: {./app: {as: %s}}\n", kind.mode, kind.name))
 			copied := peer.Path("copy")
 			onPeer.Run("run", "-d", "--init", "--name", "web", "-v", copied+":/app", "busybox", "sleep", "1d")
