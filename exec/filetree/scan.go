@@ -148,7 +148,7 @@ func (s *scanner) read(packed []byte, first bool) (found section, _ error) {
 		return found, err
 	}
 	if _, err = io.CopyN(io.Discard, &s.plain, 1); !errors.Is(err, io.EOF) { // only this reads the member's checksum
-		return found, fmt.Errorf("read the archive: %w", cmp.Or(err, errors.New("it goes on after its end")))
+		return found, fmt.Errorf("read the archive: %w", cmp.Or(err, errors.New("unexpected data after the end-of-archive marker")))
 	}
 	const trailer = 8
 	found.Packed = len(packed) - rest.Len()
