@@ -30,13 +30,23 @@ type File struct {
 // Sum returns [File.Sum] for a file's mode and content. The content of a link is its target. Only two permission bits
 // count, executable by the owner and readable by all, because the others depend on each user's umask.
 func Sum(mode fs.FileMode, content io.Reader) (string, error) {
+	h := sha256.New()
+	err := Copy(h, content)
+	return modePrefix(mode) + hex.EncodeToString(h.Sum(nil)[:16]), err
+}
+
+// WithMode returns what [Sum] would have returned for the same content and another mode.
+func WithMode(sum string, mode fs.FileMode) string {
+	_, hash, _ := strings.Cut(sum, "-")
+	return modePrefix(mode) + hash
+}
+
+func modePrefix(mode fs.FileMode) string {
 	counted := mode.Type()
 	if mode.IsRegular() {
 		counted = mode & 0o104
 	}
-	h := sha256.New()
-	err := Copy(h, content)
-	return strconv.FormatUint(uint64(counted), 8) + "-" + hex.EncodeToString(h.Sum(nil)[:16]), err
+	return strconv.FormatUint(uint64(counted), 8) + "-"
 }
 
 // SameContent reports whether two results of [Sum] are for the same content, whatever the modes are.

@@ -201,7 +201,7 @@ func (a archive) writeEntry(w *tar.Writer, h *tar.Header, file string) error {
 
 // copyContent writes the first bytes of a file, which must have so many.
 func (a archive) copyContent(to io.Writer, file string, size int64) error {
-	if f := a.snapshot.loaded(file); f != nil && int64(len(f.data)) == size {
+	if f := a.snapshot.whole(file, size); f != nil {
 		_, err := to.Write(f.data)
 		return err
 	}

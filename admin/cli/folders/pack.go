@@ -123,7 +123,7 @@ func (a archive) read(e entry) (*loadedFile, error) {
 	if e.file == "" {
 		return &loadedFile{data: []byte(e.Linkname)}, nil
 	}
-	if f := a.snapshot.loaded(e.file); f != nil && int64(len(f.data)) == e.Size {
+	if f := a.snapshot.whole(e.file, e.Size); f != nil {
 		return f, nil
 	}
 	var content bytes.Buffer

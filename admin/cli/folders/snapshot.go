@@ -67,18 +67,17 @@ func (e snapshotEntry) Info() (fs.FileInfo, error) { return e.info() }
 // loadedFile is the content of a regular file.
 type loadedFile struct {
 	data []byte
-	// hashed is the latest result of sum, for the mode hashedAs.
-	hashed   string
-	hashedAs fs.FileMode
+	// hashed is the first result of sum.
+	hashed string
 }
 
 // sum returns [filetree.File.Sum]. Only one pass may use a file at a time.
 func (f *loadedFile) sum(mode fs.FileMode) string {
-	if f.hashed == "" || f.hashedAs != mode {
+	if f.hashed == "" {
 		f.hashed, _ = filetree.Sum(mode, bytes.NewReader(f.data)) // memory cannot fail
-		f.hashedAs = mode
+		return f.hashed
 	}
-	return f.hashed
+	return filetree.WithMode(f.hashed, mode)
 }
 
 // loaded returns a file, or nil if the snapshot lacks it.
@@ -88,6 +87,14 @@ func (s *snapshot) loaded(file string) (f *loadedFile) {
 		f, _ = known.(*loadedFile)
 	}
 	return f
+}
+
+// whole is [snapshot.loaded] for a file that must have a certain size.
+func (s *snapshot) whole(file string, size int64) *loadedFile {
+	if f := s.loaded(file); f != nil && int64(len(f.data)) == size {
+		return f
+	}
+	return nil
 }
 
 // keep remembers an open file of some size, unless that would be more than a deploy can send, or the file has shrunk.
