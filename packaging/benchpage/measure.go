@@ -82,7 +82,6 @@ func single() []benchmark {
 		{"appliance/e2e/volumetest", "^BenchmarkVolume(Failover|Commits|Space)$", "1x"},
 		{"appliance/e2e/volumetest", "^BenchmarkVolume(BackupSpace|IdleSpace|DefaultCopy)$", "1x"},
 		{"appliance/e2e/volumetest", "^BenchmarkVolumeReboot$", "1x"},
-		{"appliance/e2e/volumetest", "^BenchmarkPatroni$", "1x"},
 		{"appliance/e2e/volumetest", "^BenchmarkVolumeMemory$", "1x"},
 		{"appliance/e2e/volumetest", "^BenchmarkVolumeDatabase$", "1x"},
 		{"appliance/e2e/volumetest", "^BenchmarkVolumeLoss$", "1x"},
@@ -90,6 +89,7 @@ func single() []benchmark {
 		{"appliance/e2e/migratetest", "^BenchmarkMigratePause$", "1x"},
 		{"appliance/e2e/growthtest", "^BenchmarkGrowth$//^tasks=100000?$", "1x"},
 		{"appliance/e2e/growthtest", "^BenchmarkGrowth$//^tasks=1000000$", "1x"},
+		{"appliance/e2e/volumetest", "^BenchmarkPatroni$", "1x"},
 	}
 }
 

@@ -19,9 +19,11 @@ func ofProxy() []metric {
 		m.value, m.peer, m.peerValue = "Proxy/skep "+unit, "Traefik", "Proxy/traefik "+unit
 		all = append(all, m)
 		m.method, m.peer, m.peerValue, m.ratio = "the same", "nginx", "Proxy/nginx "+unit, target{}
-		if unit == "kept/s" {
-			m.ratio = atLeast(0.9)
-			m.why = whyNginx
+		switch unit {
+		case "kept/s":
+			m.ratio, m.why = atLeast(0.9), whyNginx
+		case "gzip/s":
+			m.ratio, m.why = atLeast(1), whyGzip
 		}
 		all = append(all, m)
 	}

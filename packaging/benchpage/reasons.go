@@ -10,7 +10,7 @@ const (
 		"Skep then waits until the layer is on the disk. Timed alone, `tar -xz` and `sync` of the same files take 0.8 of Skep's time, and 0.33 of dockerd's."
 	whyRebuild = "The node reads all files twice, for the cache key and for the new layer, and creates them all again, because the layer is new. The first pass cannot overlap with the others."
 	whyFolder  = "rsync compares sizes and times. Skep reads every file on the client, so that no edit is missed. " +
-		"In a profile by `perf`, that took 0.5 s of 2.2 s, sending and comparing the list of files 0.3 s, and the node's plan 0.45 s. Files with the umask 077, as here, are hashed three times. Read-only files are also unpacked for each task, in 0.8 s."
+		"In a profile by `perf`, that took 0.5 s of 2.2 s, sending and comparing the list of files 0.3 s, and the node's plan 0.45 s. Read-only files are also unpacked for each task, in 0.8 s."
 	whyFolderGap   = "The node compares the lists of files twice more after the old task has ended, and twice waits until the file system has written everything."
 	whyCachedBuild = "The node reads no file, but walks through its copy four times: for fixed times, for fsutil's comparison, for the cache key and for the size."
 	whyLayer       = "dockerd compresses a layer when it is pushed. Skep does so at once, because other nodes fetch the image by the layer's digest. In a profile by `perf`, that took about half of the node's processor time, on all cores."
@@ -20,6 +20,7 @@ const (
 		"A quarter went to looking for the ports of recently started tasks, which goes on for longer in a longer deploy."
 	whyNginx = "In a profile by `perf`, system calls took 40 % of the proxy's processor time, and the rest was spread over net/http's server, TLS and the scheduler. " +
 		"Garbage collection took under 2 %. Coming closer would take an HTTP server of our own."
+	whyGzip     = "In a profile by `perf`, compression took about 55 % of the proxy's processor time, and the kernel 20 %. Single runs fall on either side of the target."
 	whyFollower = "A follower asks the leader twice for a write, once to read and once to commit, and then waits to hear of the commit. " +
 		"The rows of a read show what one such request costs, over HTTP/2 and TLS. Here all three managers share the same cores."
 	whyRemote = "The way to a remote task has VXLAN and two more bridges, which the further hop lacks: the plain overlay shows what they cost without any NAT. " +
