@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// A run takes 100 minutes, so a renamed row must show before its end.
+// A run takes hours, so a renamed row must show before its end.
 func TestManualPage_FindsItsRowsInTheReport(t *testing.T) {
 	var report strings.Builder
 	report.WriteString("# Performance\n\n## Tables\n")
