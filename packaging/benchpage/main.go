@@ -9,6 +9,7 @@ import (
 	"log"
 	"os"
 	"regexp"
+	"slices"
 )
 
 func main() {
@@ -33,12 +34,19 @@ func run(ctx context.Context, runs int, again string) error {
 		return err
 	}
 	// A run takes hours, so a benchmark that fails costs only its own rows. The command fails all the same.
-	all, measureErr := measure(ctx, runs, chosen)
+	all, manualErr := measure(ctx, runs, func(b benchmark) bool { return chosen.MatchString(b.pattern) && !slices.Contains(reportOnly(), b) })
+	if again == "" { // the manual need not wait for the rest, nor be lost if that is interrupted
+		report, _ := all.report(docker) // it lacks the rest
+		if err = writePages(all, report, docker); err != nil {
+			log.Print(err)
+		}
+	}
+	all, restErr := measure(ctx, runs, func(b benchmark) bool { return chosen.MatchString(b.pattern) && slices.Contains(reportOnly(), b) })
 	report, rowsErr := all.report(docker)
 	if again != "" && rowsErr != nil { // this checkout has no results of the other benchmarks
-		return errors.Join(measureErr, writeRows(report))
+		return errors.Join(manualErr, restErr, writeRows(report))
 	}
-	return errors.Join(measureErr, rowsErr, writePages(all, report, docker))
+	return errors.Join(manualErr, restErr, rowsErr, writePages(all, report, docker))
 }
 
 const manualFile = "docs/performance.md"

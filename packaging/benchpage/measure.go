@@ -10,7 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
+	"slices"
 	"strings"
 	"time"
 )
@@ -62,48 +62,54 @@ func single() []benchmark {
 		{"appliance/e2e/swarmtest", "^BenchmarkFolderEdit$", "1x"},
 		{"appliance/e2e/swarmtest", "^Benchmark(UnchangedContext|ManyServices)$", "1x"},
 		{"appliance/e2e/setuptest", "^BenchmarkSetup$", "5x"},
-		{"admin/dashboard", "^Benchmark(FirstPicture|Watching)$", "5s"},
 		{"admin/dashboard", "^BenchmarkChart$", "10x"},
-		{"exec/restic", "^BenchmarkMemory$", "1x"},
-		{"packaging/boottest", "^BenchmarkImage$", "1x"},
 		{"appliance/e2e/swarmtest", "^Benchmark(LeaderLost|BusyManagers|ChangesUnderLoad)$", "1x"},
 		{"appliance/e2e/swarmtest", "^BenchmarkAddressLost$", "3x"},
+		{"appliance/e2e/sitetest", "^BenchmarkNewRoute$", "15x"},
+		{"appliance/e2e/sitetest", "^Benchmark(SiteChanges|OnlyTask)$", "1x"},
+		{"appliance/e2e/volumetest", "^BenchmarkVolumePause$/^1GB$", "3x"},
+		{"appliance/e2e/volumetest", "^BenchmarkVolume(Failover|Commits|Space)$", "1x"},
+		{"appliance/e2e/volumetest", "^BenchmarkVolume(BackupSpace|IdleSpace|DefaultCopy)$", "1x"},
+		{"appliance/e2e/volumetest", "^BenchmarkVolumeReboot$", "1x"},
+		{"appliance/e2e/volumetest", "^BenchmarkVolumeDatabase$", "1x"},
+		{"appliance/e2e/volumetest", "^BenchmarkVolumeLoss$", "1x"},
+		{"appliance/e2e/historytest", "^BenchmarkHistory(Recording|Series)$", "1x"},
+		{"appliance/e2e/growthtest", "^BenchmarkGrowth$//^tasks=100000?$", "1x"},
+		{"appliance/e2e/growthtest", "^BenchmarkGrowth$//^tasks=1000000$", "1x"},
+	}
+}
+
+// reportOnly are like [single], but the manual has none of their figures.
+func reportOnly() []benchmark {
+	return []benchmark{
+		{"admin/dashboard", "^Benchmark(FirstPicture|Watching)$", "5s"},
+		{"exec/restic", "^BenchmarkMemory$", "1x"},
+		{"packaging/boottest", "^BenchmarkImage$", "1x"},
 		{"appliance/e2e/swarmtest", "^BenchmarkEndpointProgrammed$", "20x"},
 		{"appliance/manager/scheduler", "^BenchmarkPlan$///^tasks=1000000$", "5x"},
 		{"store", "^BenchmarkSnapshot$/^tasks=1000000$", "1x"},
 		{"appliance/manager/ca", "^BenchmarkRotation$", "1x"},
 		{"exec/treesync", "^BenchmarkMemory$/^files=1000000$", "1x"},
-		{"appliance/e2e/sitetest", "^BenchmarkNewRoute$", "15x"},
-		{"appliance/e2e/sitetest", "^Benchmark(SiteChanges|OnlyTask)$", "1x"},
 		{"appliance/e2e/volumetest", "^BenchmarkVolumeIO$", "30x"},
 		{"appliance/e2e/volumetest", "^BenchmarkVolume(Copy|SmallFiles)$", "1x"},
-		{"appliance/e2e/volumetest", "^BenchmarkVolumePause$/^1GB$", "3x"},
 		{"appliance/e2e/volumetest", "^BenchmarkVolumePause$/^10GB$", "1x"},
-		{"appliance/e2e/volumetest", "^BenchmarkVolume(Failover|Commits|Space)$", "1x"},
-		{"appliance/e2e/volumetest", "^BenchmarkVolume(BackupSpace|IdleSpace|DefaultCopy)$", "1x"},
-		{"appliance/e2e/volumetest", "^BenchmarkVolumeReboot$", "1x"},
 		{"appliance/e2e/volumetest", "^BenchmarkVolumeMemory$", "1x"},
-		{"appliance/e2e/volumetest", "^BenchmarkVolumeDatabase$", "1x"},
-		{"appliance/e2e/volumetest", "^BenchmarkVolumeLoss$", "1x"},
-		{"appliance/e2e/historytest", "^BenchmarkHistory(Recording|Series)$", "1x"},
 		{"appliance/e2e/migratetest", "^BenchmarkMigratePause$", "1x"},
-		{"appliance/e2e/growthtest", "^BenchmarkGrowth$//^tasks=100000?$", "1x"},
-		{"appliance/e2e/growthtest", "^BenchmarkGrowth$//^tasks=1000000$", "1x"},
 		{"appliance/e2e/volumetest", "^BenchmarkPatroni$", "1x"},
 	}
 }
 
 // measure runs the chosen benchmarks, and reads the last output of the others. It goes on
 // after a failure, so that only that benchmark has to run again.
-func measure(ctx context.Context, count int, chosen *regexp.Regexp) (all runs, failed error) {
+func measure(ctx context.Context, count int, isChosen func(benchmark) bool) (all runs, failed error) {
 	for run := range count {
 		list, r := repeated(), results{}
 		if run == 0 {
-			list = append(list, single()...)
+			list = slices.Concat(list, single(), reportOnly())
 		}
 		for _, b := range list {
 			file := filepath.Join(outputs, b.pkg, fmt.Sprint(url.PathEscape(b.pattern), ".", run))
-			if chosen.MatchString(b.pattern) {
+			if isChosen(b) {
 				failed = errors.Join(failed, b.run(ctx, file))
 			}
 			out, err := os.ReadFile(file)

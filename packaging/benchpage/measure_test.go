@@ -12,6 +12,11 @@ func TestBenchmarks_GiveEveryRow(t *testing.T) {
 	name := regexp.MustCompile(`^\w+`)
 	for _, s := range sections() {
 		for _, m := range s.metrics {
+			benchmarks := slices.Concat(repeated(), single())
+			inManual := func(f feltFigure) bool { return strings.HasPrefix(m.name+" | "+m.method, f.prefix) }
+			if !slices.ContainsFunc(felt(), inManual) {
+				benchmarks = append(benchmarks, reportOnly()...)
+			}
 			for _, value := range []string{m.value, m.peerValue} {
 				runsIt := func(b benchmark) bool {
 					return slices.ContainsFunc(strings.Split(b.pattern, "$|"), func(alternative string) bool {
@@ -19,8 +24,8 @@ func TestBenchmarks_GiveEveryRow(t *testing.T) {
 						return regexp.MustCompile(top + "$").MatchString("Benchmark" + name.FindString(value))
 					})
 				}
-				if value != "" && !slices.ContainsFunc(slices.Concat(repeated(), single()), runsIt) {
-					t.Errorf("the row %q needs %q, and no benchmark in measure.go gives that", m.name, value)
+				if value != "" && !slices.ContainsFunc(benchmarks, runsIt) {
+					t.Errorf("the row %q needs %q, and no benchmark in measure.go gives that in time", m.name, value)
 				}
 			}
 		}
