@@ -1,6 +1,7 @@
 package dashboard_test
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -174,7 +175,9 @@ func (s realSwarm) restoreAndPromote(b *browser, otherNode string) {
 	b.press("dialog .primary", "Preview")
 	b.see("dialog .command", "skep volume restore rows")
 	b.see("dialog p", "replaces the data of volume rows")
-	s.saysTheSame(b, "volume", "restore", "rows")
+	if err := s.compareDialog(b, "volume", "restore", "rows"); err != nil {
+		b.Error(err)
+	}
 	b.look("volume-restore")
 	s.skep.Run("volume", "move", "rows", otherNode)
 	b.press("dialog .primary", "Restore")
@@ -187,25 +190,36 @@ func (s realSwarm) restoreAndPromote(b *browser, otherNode string) {
 	s.prints(b, "| kept", "service", "logs", "db")
 
 	b.press("button", "Show all data")
-	b.until("((e) => (e?.click(), e))(%s?.querySelector('button'))", element("section tr", "set aside"))
-	b.see("dialog p", "Volume rows continues with the data on")
-	s.saysTheSame(b, strings.Fields(eval[string](b, "document.querySelector('dialog .command code').textContent"))[1:]...)
+	// Both texts list the other copies, and the standby may get its new one between them.
+	var err error
+	if !nodetest.Eventually(func() bool {
+		b.until("((e) => (e?.click(), e))(%s?.querySelector('button'))", element("section tr", "set aside"))
+		b.see("dialog p", "Volume rows continues with the data on")
+		command := strings.Fields(eval[string](b, "document.querySelector('dialog .command code').textContent"))[1:]
+		if err = s.compareDialog(b, command...); err != nil {
+			b.cancel()
+		}
+		return err == nil
+	}) {
+		b.Fatal(err)
+	}
 	b.confirm()
 	b.see(".outcomes li", "Promote: rows succeeded")
 	s.hasFile(b, "spoilt")
 	b.look("volume-actions")
 }
 
-// saysTheSame compares the dialog's text with what a command prints before it asks. Ages and sizes are left out.
-func (s realSwarm) saysTheSame(b *browser, command ...string) {
+// compareDialog compares the dialog's text with what a command prints before it asks. Ages and sizes are left out.
+func (s realSwarm) compareDialog(b *browser, command ...string) error {
 	b.Helper()
 	words := func(text string) string {
 		return strings.Join(strings.Fields(regexp.MustCompile(`\b[\d.]+(s|m|k?B)\b`).ReplaceAllString(text, "")), " ")
 	}
 	printed, _ := s.skep.Command(command...).Output() // it fails, because it has no terminal to ask on
 	if shown := eval[string](b, "document.querySelector('dialog .preview').innerText"); words(shown) != words(string(printed)) {
-		b.Errorf("the dialog says\n%s\nand the command line\n%s", shown, printed)
+		return fmt.Errorf("the dialog says\n%s\nand the command line\n%s", shown, printed)
 	}
+	return nil
 }
 
 func (s realSwarm) hasFile(b *browser, name string) {
