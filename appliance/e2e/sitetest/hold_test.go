@@ -58,11 +58,11 @@ func replaceOnlyTask(tb testing.TB) map[string][]string {
 	during("an update", func() {
 		r.docker("service update -d --no-resolve-image --env-add NAME=second diary")
 		r.awaitPage(r.manager.Addr, "https://diary.lan/", " 200 name=second")
-		r.await("^completed", func() string { return r.docker("service inspect -f {{.UpdateStatus.State}} diary") })
+		r.awaitUpdate("diary", "completed")
 	})
 	during("an update that crashes", func() {
 		r.docker(badRelease + "CRASH=1 diary")
-		r.await("^rollback_completed", func() string { return r.docker("service inspect -f {{.UpdateStatus.State}} diary") })
+		r.awaitUpdate("diary", "rollback_completed")
 	})
 	during("a move", func() {
 		r.skep("volume move diary w1")

@@ -79,7 +79,7 @@ func (r *rig) checkDelivery() {
 	r.docker(update + "--env-add NAME=next --update-failure-action rollback")
 	r.await("^completed", func() string {
 		r.get(at, "https://private.lan/")
-		return r.docker("service inspect -f {{.UpdateStatus.State}} private")
+		return r.updateState("private")
 	})
 	r.manager.AwaitWell(r.tb)
 

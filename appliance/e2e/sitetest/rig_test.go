@@ -175,6 +175,17 @@ func (r *rig) await(pattern string, f func() string) (got string) {
 	return got
 }
 
+// updateState is empty from the change of a service until the leader begins its update.
+func (r *rig) updateState(service string) string {
+	r.tb.Helper()
+	return r.manager.CLI(r.tb, r.Docker).Run("service", "inspect", "-f", "{{with .UpdateStatus}}{{.State}}{{end}}", service)
+}
+
+func (r *rig) awaitUpdate(service, state string) {
+	r.tb.Helper()
+	r.await("^"+state, func() string { return r.updateState(service) })
+}
+
 func (r *rig) expect(pattern, got string) {
 	r.tb.Helper()
 	if !regexp.MustCompile(pattern).MatchString(got) {

@@ -184,7 +184,7 @@ func (r *rig) disturb() map[string][]string {
 	}
 	during("update", func() {
 		r.deployShop("8081")
-		r.await("^completed", func() string { return r.docker("service inspect -f {{.UpdateStatus.State}} shop_web") })
+		r.awaitUpdate("shop_web", "completed")
 	})
 	during("crashing", func() {
 		r.docker(badRelease + "CRASH=1 shop_web")
@@ -255,5 +255,5 @@ func (r *rig) checkConstraint() {
 
 func (r *rig) awaitRollback() {
 	r.tb.Helper()
-	r.await("^rollback_completed", func() string { return r.docker("service inspect -f {{.UpdateStatus.State}} shop_web") })
+	r.awaitUpdate("shop_web", "rollback_completed")
 }
