@@ -116,6 +116,30 @@ func (tx *Tx) Encode(now time.Time) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+	return tx.encode(level, now)
+}
+
+// EncodeEach returns one command for each change, all with the same index, so that the transaction may be larger than
+// [MaxCommand]. They are not atomic: apply them only to a state that nothing else reads, and discard it after an error.
+func (tx *Tx) EncodeEach(index uint64, now time.Time) ([]Entry, error) {
+	tx.raiseToBase()
+	level, err := tx.level()
+	if err != nil {
+		return nil, err
+	}
+	entries, expects := make([]Entry, len(tx.changes)), tx.expects
+	for i := range tx.changes {
+		part := Tx{changes: tx.changes[i : i+1], expects: expects}
+		encoded, err := part.encode(level, now)
+		if err != nil {
+			return nil, err
+		}
+		entries[i], expects = Entry{index, encoded}, nil // they are about the state before the first change
+	}
+	return entries, nil
+}
+
+func (tx *Tx) encode(level object.Format, now time.Time) (_ []byte, err error) {
 	c := command{V: uint(level), Type: commandChange, Time: now, Changes: make([]change, len(tx.changes)), Expects: tx.expects}
 	for i, p := range tx.changes {
 		d := change{Op: p.op, Kind: p.object.Kind(), Version: p.object.Metadata().Version.Index}

@@ -93,12 +93,13 @@ func (b *Backup) Prepare(ctx context.Context, on RestoringMachine, o backup.Rest
 	return &Restored{Identity: id, State: b.state.Snapshot(), Outcomes: outcomes}, nil
 }
 
+// apply changes the state in memory. A restore changes every node, which can be more than one command holds.
 func (b *Backup) apply(index uint64, tx *store.Tx, now time.Time) error {
-	command, err := tx.Encode(now)
+	entries, err := tx.EncodeEach(index, now)
 	if err != nil {
 		return err
 	}
-	return b.state.Apply(index, command)
+	return cmp.Or(b.state.ApplyAll(entries)...)
 }
 
 // rehearse turns the state into that of a rehearsal. The mark needs this version's format level, and

@@ -2,6 +2,7 @@ package managerrole
 
 import (
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -87,5 +88,37 @@ func TestRehearse_LeavesNothingThatLeadsToTheRealSwarm(t *testing.T) {
 	}
 	if s, _ := snap.Services.Get("job"); cron.Running(s) {
 		t.Error("the job's run goes on")
+	}
+}
+
+func TestRestore_ChangesMoreNodesThanOneCommandHolds(t *testing.T) {
+	const nodes = 40
+	b, now := backupOf(t), time.Now()
+	for i := range nodes {
+		n := &object.Node{}
+		n.ID = strconv.Itoa(i)
+		n.Spec.Labels = map[string]string{"note": strings.Repeat("x", 2*store.MaxCommand/nodes)}
+		tx := store.Begin(b.state.Snapshot())
+		tx.Create(n)
+		if err := b.apply(b.state.Snapshot().Index+1, tx, now); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := b.rehearse("0", now); err != nil {
+		t.Error("the rehearsal:", err)
+	}
+	snap := b.state.Snapshot()
+	self, _ := snap.Nodes.Get("0")
+	index, _ := restorePoint(snap, now)
+	if err := b.apply(index, planRestore(snap, object.Copy(snap.Cluster()), self, index, now, nil, nil), now); err != nil {
+		t.Fatal("the restore:", err)
+	}
+	if snap = b.state.Snapshot(); snap.Index != index || snap.Nodes.Len() != nodes {
+		t.Errorf("the state has index %d and %d nodes, want %d and %d", snap.Index, snap.Nodes.Len(), index, nodes)
+	}
+	for n := range snap.Nodes.All() {
+		if n.ID != self.ID && (n.Renew != index || n.Status.State != swarm.NodeStateDown) {
+			t.Errorf("node %s is %q, and renews at %d", n.ID, n.Status.State, n.Renew)
+		}
 	}
 }
