@@ -21,8 +21,8 @@ func main() {
 	}
 }
 
-func run(ctx context.Context, runs int, again string) error {
-	if runs < 1 {
+func run(ctx context.Context, count int, again string) error {
+	if count < 1 {
 		return errors.New("-runs must be 1 or more")
 	}
 	chosen, err := regexp.Compile(again)
@@ -34,19 +34,28 @@ func run(ctx context.Context, runs int, again string) error {
 		return err
 	}
 	// A run takes hours, so a benchmark that fails costs only its own rows. The command fails all the same.
-	all, manualErr := measure(ctx, runs, func(b benchmark) bool { return chosen.MatchString(b.pattern) && !slices.Contains(reportOnly(), b) })
+	measurePart := func(isReportOnly bool) (runs, error) {
+		return measure(ctx, count, func(b benchmark) bool {
+			return chosen.MatchString(b.pattern) && slices.Contains(reportOnly(), b) == isReportOnly
+		})
+	}
+	all, manualErr := measurePart(false)
 	if again == "" { // the manual need not wait for the rest, nor be lost if that is interrupted
 		report, _ := all.report(docker) // it lacks the rest
 		if err = writePages(all, report, docker); err != nil {
 			log.Print(err)
 		}
 	}
-	all, restErr := measure(ctx, runs, func(b benchmark) bool { return chosen.MatchString(b.pattern) && slices.Contains(reportOnly(), b) })
+	all, restErr := measurePart(true)
 	report, rowsErr := all.report(docker)
-	if again != "" && rowsErr != nil { // this checkout has no results of the other benchmarks
-		return errors.Join(manualErr, restErr, writeRows(report))
+	pagesErr := writePages(all, report, docker)
+	if again == "" {
+		return errors.Join(manualErr, restErr, rowsErr, pagesErr)
 	}
-	return errors.Join(manualErr, restErr, rowsErr, writePages(all, report, docker))
+	if pagesErr != nil { // this checkout lacks results of other benchmarks
+		pagesErr = writeRows(report)
+	}
+	return errors.Join(manualErr, restErr, pagesErr)
 }
 
 const manualFile = "docs/performance.md"
