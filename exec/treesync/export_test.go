@@ -12,6 +12,13 @@ func (m *Mirror) LoseReports(path string) {
 	}
 }
 
+// ForgetWriters has the next snapshot look again which files are open.
+func (m *Mirror) ForgetWriters() {
+	for _, f := range m.large.byPath {
+		f.seenOpen = time.Time{}
+	}
+}
+
 // Traces reports whether the mirror relies on the kernel's reports.
 func (m *Mirror) Traces() bool { return m.large.tracer != nil }
 

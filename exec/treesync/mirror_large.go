@@ -53,6 +53,8 @@ type largeFile struct {
 	// busy says that the file will probably change again.
 	busy bool
 	seen time.Time
+	// seenOpen is when a process last had it open for writing.
+	seenOpen time.Time
 
 	// changed is what the passes since the last snapshot have changed in the mirror, and checked what they have audited.
 	changed, checked fstree.Heap

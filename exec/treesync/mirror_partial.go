@@ -22,6 +22,11 @@ const (
 	placeholderCost = 512
 	// littleData is how much a pass may copy into the node's reserve.
 	littleData = 8 << 20
+	// busyMemory is how long after its last change a mirror keeps a file that will probably change again. A database may
+	// rest for a night.
+	busyMemory = 27 * time.Hour
+	// openMemory is how long a file that was seen open counts as open. Looking takes a scan of all processes.
+	openMemory = time.Minute
 )
 
 // Idle says which files a mirror leaves out. The zero value leaves out none.
@@ -79,11 +84,29 @@ func (p *pass) isResting(e *fstree.Entry) bool {
 	if !idle.ForCopy {
 		return true
 	}
-	// A database writes to many of its files only at checkpoints. Each would otherwise be copied and compared every time.
-	f := m.large.byPath[e.Path]
-	isBusy := f != nil && f.busy && !isIdle(p.source, e, p.began.Add(-churnMemory))
 	// A clone takes no space, and cannot change while it is sent.
-	return !isBusy && !m.reflink
+	return !m.reflink && !p.expectsChange(e)
+}
+
+// expectsChange reports whether a file that the mirror has will probably change again. A database writes to many of its
+// files only at checkpoints. Without this, each would be copied and compared as a whole every time, while the copy ages.
+func (p *pass) expectsChange(e *fstree.Entry) bool {
+	f := p.mirror.large.byPath[e.Path]
+	if f == nil || isIdle(p.source, e, p.began.Add(-busyMemory)) {
+		return false
+	}
+	if f.busy || p.began.Sub(f.seenOpen) < openMemory {
+		return true
+	}
+	// A new mirror, as after a failover, has seen no file change yet. But unlike an upload, a database's file stays open.
+	if e.Size < largeSize {
+		return false
+	}
+	writable, _ := p.openForWriting() // A failure only costs time.
+	if writable[e.Stamp.Inode] {
+		f.seenOpen = p.began
+	}
+	return writable[e.Stamp.Inode]
 }
 
 // leavesOut reports whether the pass gives a file a placeholder.

@@ -10,6 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"skep/exec/fstree"
 	"skep/exec/treesync"
 	"skep/exec/treesync/treetest"
@@ -52,10 +54,12 @@ func TestMirror_KeepsOnlyTheFilesThatChange(t *testing.T) {
 	needs.Slow(t)
 	t.Parallel()
 	s := newStandby(t, treetest.Traced(t))
-	database, woken, upload := s.database("database"), s.database("woken"), filepath.Join(s.from, "upload")
+	database, woken, upload := filepath.Join(s.from, "database"), filepath.Join(s.from, "woken"), filepath.Join(s.from, "upload")
+	writeAt(t, database, 0, treetest.Bytes(3, databaseSize))
+	writeAt(t, woken, 0, treetest.Bytes(4, databaseSize))
 	writeAt(t, upload, 0, treetest.Bytes(1, databaseSize/2))
 	s.refreshLeavingOut()
-	must(t, database.Write(0))
+	writeAt(t, database, 0, []byte("a row"))
 	writeAt(t, upload, databaseSize/2, treetest.Bytes(2, databaseSize/2))
 	wantFiles := func(count int64) {
 		t.Helper()
@@ -72,8 +76,50 @@ func TestMirror_KeepsOnlyTheFilesThatChange(t *testing.T) {
 		}
 	}
 	wantFiles(1)
-	must(t, woken.WriteMapped(1<<20))
+	writeMapped(t, woken)
 	wantFiles(2)
+}
+
+// writeMapped changes the first byte of a file through a mapping, and closes the file.
+func writeMapped(t *testing.T, path string) {
+	t.Helper()
+	file, err := os.OpenFile(path, os.O_RDWR, 0)
+	must(t, err)
+	mapping, err := unix.Mmap(int(file.Fd()), 0, 1, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED)
+	must(t, err)
+	mapping[0]++
+	must(t, errors.Join(unix.Munmap(mapping), file.Close()))
+}
+
+// A database that has just started, as after a failover, writes to its tables only minutes later.
+func TestMirror_KeepsARestingFileWhileItIsOpenForWriting(t *testing.T) {
+	needs.Slow(t)
+	t.Parallel()
+	s := newStandby(t, treetest.Traced(t))
+	table := s.database("table")
+	open := func(name string, flag int) *os.File {
+		writeAt(t, filepath.Join(s.from, name), 0, treetest.Bytes(1, databaseSize))
+		file, err := os.OpenFile(filepath.Join(s.from, name), flag, 0)
+		must(t, err)
+		return file
+	}
+	download, stalledUpload := open("download", os.O_RDONLY), open("upload", os.O_WRONLY)
+	defer download.Close()
+	settle()
+	wantFiles := func(count int64) {
+		t.Helper()
+		for range 3 {
+			s.refreshLeavingOut()
+		}
+		if got := used(t, s.from+"-mirror"); got/databaseSize != count {
+			t.Errorf("the mirror has %d bytes, want %d files of %d", got, count, databaseSize)
+		}
+	}
+	wantFiles(2)
+	must(t, stalledUpload.Close())
+	s.mirror.ForgetWriters()
+	wantFiles(1)
+	treetest.Equal(t, table.Path, filepath.Join(s.from+"-mirror", "table"))
 }
 
 func TestSync_FromAPartialMirrorIsOfOneInstantOrFails(t *testing.T) {

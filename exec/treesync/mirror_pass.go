@@ -3,9 +3,11 @@ package treesync
 import (
 	"context"
 	"errors"
+	"sync"
 	"time"
 
 	"skep/exec/fstree"
+	"skep/exec/writes"
 )
 
 // pass is one update of a mirror. It uses the plan and the applier of a sync, and reads the files directly.
@@ -18,6 +20,8 @@ type pass struct {
 	only *fstree.Selection
 	// placeholders counts the new files whose content is left out, and spared the bytes of the plan that are.
 	placeholders, spared int64
+	// openForWriting is [writes.OpenForWriting], which runs at most once.
+	openForWriting func() (map[uint64]bool, error)
 
 	source       *fstree.Root
 	sync         *Sync
@@ -30,6 +34,7 @@ func (m *Mirror) pass(ctx context.Context, live bool, copied func(error) error) 
 	m.whole, m.cost = false, cost{}
 	m.large.check()
 	p := &pass{mirror: m, live: live, began: time.Now(), ours: make([]byte, fstree.SpanSize), theirs: make([]byte, fstree.SpanSize)}
+	p.openForWriting = sync.OnceValues(writes.OpenForWriting)
 	defer p.close()
 	err := p.plan(ctx)
 	if errors.Is(err, errLinks) {

@@ -9,6 +9,21 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// OpenForWriting returns the inodes of the regular files that any process can write to, on all file systems.
+func OpenForWriting() (map[uint64]bool, error) {
+	writable := map[uint64]bool{}
+	err := eachProcess(func(dir string) {
+		eachOpenFile(dir, func(link string, inode uint64) {
+			// The permissions of the link itself show how the file was opened: see proc_pid_fd(5).
+			if info, err := os.Lstat(link); err == nil && info.Mode()&unix.S_IWUSR != 0 {
+				writable[inode] = true
+			}
+		})
+		eachMapping(dir, func(_, inode uint64, mayWrite bool) { writable[inode] = writable[inode] || mayWrite })
+	})
+	return writable, err
+}
+
 // eachProcess visits the directories of all processes. It lists them twice, because one may hand its files to a child
 // and end meanwhile.
 func eachProcess(visit func(dir string)) error {
@@ -45,15 +60,16 @@ func eachMapping(dir string, visit func(device, inode uint64, writable bool)) {
 	}
 }
 
-// eachOpenFile visits the regular files that a process has open.
-func eachOpenFile(dir string, visit func(inode uint64)) {
+// eachOpenFile visits the regular files that a process has open, with their links in /proc.
+func eachOpenFile(dir string, visit func(link string, inode uint64)) {
 	all, _ := os.ReadDir(dir + "/fd") // A process that has ended has none.
 	for _, fd := range all {
 		var st unix.Statx_t
+		link := dir + "/fd/" + fd.Name()
 		// The flag keeps a file on a dead server from blocking.
-		err := unix.Statx(unix.AT_FDCWD, dir+"/fd/"+fd.Name(), unix.AT_STATX_DONT_SYNC, unix.STATX_TYPE|unix.STATX_INO, &st)
+		err := unix.Statx(unix.AT_FDCWD, link, unix.AT_STATX_DONT_SYNC, unix.STATX_TYPE|unix.STATX_INO, &st)
 		if err == nil && st.Mode&unix.S_IFMT == unix.S_IFREG {
-			visit(st.Ino)
+			visit(link, st.Ino)
 		}
 	}
 }
