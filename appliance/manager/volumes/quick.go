@@ -32,9 +32,9 @@ const (
 // quickPace is the timing of the quick syncs of one group to one standby.
 type quickPace struct {
 	home string
-	// took is the length of the last sync, and next the earliest time for another.
-	took time.Duration
-	next time.Time
+	// usual is the length to expect of a sync, and next the earliest time for another.
+	usual time.Duration
+	next  time.Time
 	// busyUntil is when the group stops counting as one that uses its nodes' time.
 	busyUntil time.Time
 	// changed is set once the home has asked for a sync. stopWatch is set while the leader waits for that.
@@ -158,12 +158,11 @@ func (ctl *controller) endQuickSync(j *job, record effect, now time.Time) {
 			sharers++
 		}
 	}
-	took := now.Sub(j.began)
-	// One slow sync says little about the next, and a rest after it would only make the copy older.
-	usual := min(took, q.took)
-	q.next = j.began.Add(max(quickInterval, usual*time.Duration(quickShare*sharers)))
+	// A slow sync says little about the usual, and neither do those that catch up after it. A rest would only make the
+	// copy older then, so the estimate at most doubles with each sync.
+	q.usual = min(now.Sub(j.began), max(2*q.usual, quickInterval/quickShare))
+	q.next = j.began.Add(max(quickInterval, q.usual*time.Duration(quickShare*sharers)))
 	q.busyUntil = q.next.Add(quickInterval)
-	q.took = took
 	q.changed = false
 }
 

@@ -37,6 +37,8 @@ type quickSwarm struct {
 	mu sync.Mutex
 	// fails is the error of syncs.
 	fails error
+	// slow has the lengths of the next syncs, in place of syncTime.
+	slow []time.Duration
 	// taken has the snapshot times of the copies, and syncs the names of the volumes that were sent.
 	taken map[string]int64
 	syncs []string
@@ -63,7 +65,7 @@ func (w *quickSwarm) Copy(_ context.Context, r volumerpc.SyncRequest, _ volumerp
 	if taken == 0 {
 		taken = time.Now().UnixNano()
 	}
-	time.Sleep(w.syncTime)
+	time.Sleep(w.nextSyncTime())
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.syncs = append(w.syncs, r.Name)
@@ -72,6 +74,16 @@ func (w *quickSwarm) Copy(_ context.Context, r volumerpc.SyncRequest, _ volumerp
 	}
 	w.taken[r.ID] = taken
 	return volumerpc.Result{Taken: taken, Size: 1000, Files: 1}, nil
+}
+
+func (w *quickSwarm) nextSyncTime() (took time.Duration) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if len(w.slow) == 0 {
+		return w.syncTime
+	}
+	took, w.slow = w.slow[0], w.slow[1:]
+	return took
 }
 
 func (w *quickSwarm) AwaitChange(ctx context.Context, _ string, _ []volumerpc.Ref, _ int64) error {
@@ -177,6 +189,19 @@ func TestQuickSyncs_RunAsOftenAsTheNodesCanAfford(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestQuickSyncs_DoNotRestWhileTheyCatchUpAfterASlowOne(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := &quickSwarm{options: failsOver, syncTime: 100 * time.Millisecond}
+		w.start(t, "pg")
+		w.mu.Lock()
+		w.slow = []time.Duration{25 * time.Second, 10 * time.Second, 3 * time.Second}
+		w.mu.Unlock()
+		if got := w.during(48 * time.Second); len(got.syncs) < 12 {
+			t.Errorf("got %d syncs, want the three slow ones and then one a second", len(got.syncs))
+		}
+	})
 }
 
 func TestQuickSyncs_AnIdleVolumeStillGetsItsRegularOnes(t *testing.T) {
