@@ -52,7 +52,7 @@ func run(ctx context.Context, count int, again string) error {
 	if again == "" {
 		return errors.Join(manualErr, restErr, rowsErr, pagesErr)
 	}
-	if pagesErr != nil { // this checkout lacks results of other benchmarks
+	if errors.Is(pagesErr, errMissing) { // this checkout lacks results of other benchmarks
 		pagesErr = writeRows(report)
 	}
 	return errors.Join(manualErr, restErr, pagesErr)

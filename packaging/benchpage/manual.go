@@ -124,7 +124,7 @@ func findRow(report, prefix string) ([]string, error) {
 	row := regexp.MustCompile(`(?m)^\| ` + regexp.QuoteMeta(prefix) + `.*$`).FindString(report)
 	cells := strings.Split(strings.TrimPrefix(row, "| "), " | ")
 	if len(cells) < 5 {
-		return nil, fmt.Errorf("no row of the report begins with %q", prefix)
+		return nil, fmt.Errorf("%w the row that begins with %q", errMissing, prefix)
 	}
 	return cells, nil
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"strings"
 	"testing"
 )
@@ -26,7 +27,7 @@ func TestManualPage_FindsItsRowsInTheReport(t *testing.T) {
 			t.Errorf("%v; the page lacks %q:\n%s", err, want, page)
 		}
 	}
-	if _, err = manualPage(strings.Replace(report.String(), "| failover |", "| renamed |", 1)); err == nil {
-		t.Error("a report without a row gives a page")
+	if _, err = manualPage(strings.Replace(report.String(), "| failover |", "| renamed |", 1)); !errors.Is(err, errMissing) {
+		t.Errorf("a report without a row: %v", err)
 	}
 }

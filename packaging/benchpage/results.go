@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"regexp"
 	"slices"
@@ -28,6 +29,9 @@ func parse(out string) results {
 // runs are the results of all runs.
 type runs []results
 
+// errMissing is wrapped by the error for a figure whose benchmark has failed, or has not run.
+var errMissing = errors.New("no run has reported")
+
 // of returns a value of each run that has it, divided by another value unless per is empty.
 func (all runs) of(name, per string) (values []float64, err error) {
 	for _, r := range all {
@@ -40,7 +44,7 @@ func (all runs) of(name, per string) (values []float64, err error) {
 		}
 	}
 	if len(values) == 0 {
-		return nil, fmt.Errorf("no run has reported %q", strings.TrimSuffix(name+" and "+per, " and "))
+		return nil, fmt.Errorf("%w %q", errMissing, strings.TrimSuffix(name+" and "+per, " and "))
 	}
 	return values, nil
 }
