@@ -27,7 +27,8 @@ func (e *FatalError) Unwrap() error { return e.Err }
 // Apply makes all changes of a command, or none, as version index. The result
 // depends only on the state and the arguments, so that all replicas stay equal.
 // After an error nothing was changed. A [FatalError] must stop the node. Apply is
-// called from one goroutine, with increasing indexes.
+// called from one goroutine, with increasing indexes. Only the commands of one
+// [Tx.EncodeEach] share theirs.
 func (s *Store) Apply(index uint64, encoded []byte) error {
 	return s.ApplyAll([]Entry{{index, encoded}})[0]
 }
