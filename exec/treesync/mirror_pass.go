@@ -34,7 +34,7 @@ func (m *Mirror) pass(ctx context.Context, live bool, copied func(error) error) 
 	m.whole, m.cost = false, cost{}
 	m.large.check()
 	p := &pass{mirror: m, live: live, began: time.Now(), ours: make([]byte, fstree.SpanSize), theirs: make([]byte, fstree.SpanSize)}
-	p.openForWriting = sync.OnceValues(writes.OpenForWriting)
+	p.openForWriting = sync.OnceValues(func() (map[uint64]bool, error) { return writes.OpenForWriting(m.dir) })
 	defer p.close()
 	err := p.plan(ctx)
 	if errors.Is(err, errLinks) {

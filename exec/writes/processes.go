@@ -9,17 +9,28 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// OpenForWriting returns the inodes of the regular files that any process can write to, on all file systems.
-func OpenForWriting() (map[uint64]bool, error) {
+// OpenForWriting returns the inodes of the regular files that any process can write to, on the file system of a tree.
+func OpenForWriting(tree string) (map[uint64]bool, error) {
+	var root unix.Stat_t
+	if err := unix.Stat(tree, &root); err != nil {
+		return nil, &os.PathError{Op: "stat", Path: tree, Err: err}
+	}
 	writable := map[uint64]bool{}
 	err := eachProcess(func(dir string) {
-		eachOpenFile(dir, func(link string, inode uint64) {
+		eachOpenFile(dir, func(link string, device, inode uint64) {
+			if device != root.Dev {
+				return
+			}
 			// The permissions of the link itself show how the file was opened: see proc_pid_fd(5).
 			if info, err := os.Lstat(link); err == nil && info.Mode()&unix.S_IWUSR != 0 {
 				writable[inode] = true
 			}
 		})
-		eachMapping(dir, func(_, inode uint64, mayWrite bool) { writable[inode] = writable[inode] || mayWrite })
+		eachMapping(dir, func(device, inode uint64, mayWrite bool) {
+			if device == root.Dev && mayWrite {
+				writable[inode] = true
+			}
+		})
 	})
 	return writable, err
 }
@@ -61,7 +72,7 @@ func eachMapping(dir string, visit func(device, inode uint64, writable bool)) {
 }
 
 // eachOpenFile visits the regular files that a process has open, with their links in /proc.
-func eachOpenFile(dir string, visit func(link string, inode uint64)) {
+func eachOpenFile(dir string, visit func(link string, device, inode uint64)) {
 	all, _ := os.ReadDir(dir + "/fd") // A process that has ended has none.
 	for _, fd := range all {
 		var st unix.Statx_t
@@ -69,7 +80,7 @@ func eachOpenFile(dir string, visit func(link string, inode uint64)) {
 		// The flag keeps a file on a dead server from blocking.
 		err := unix.Statx(unix.AT_FDCWD, link, unix.AT_STATX_DONT_SYNC, unix.STATX_TYPE|unix.STATX_INO, &st)
 		if err == nil && st.Mode&unix.S_IFMT == unix.S_IFREG {
-			visit(link, st.Ino)
+			visit(link, unix.Mkdev(st.Dev_major, st.Dev_minor), st.Ino)
 		}
 	}
 }

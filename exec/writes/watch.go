@@ -117,7 +117,7 @@ func (w *Watch) AddOpenFiles(walked func(visit func(*fstree.Entry)) error) error
 	open := map[uint64]bool{}
 	err := eachProcess(func(dir string) {
 		// In this order, a file that is mapped and then closed meanwhile is found.
-		eachOpenFile(dir, func(_ string, inode uint64) { open[inode] = true })
+		eachOpenFile(dir, func(_ string, _, inode uint64) { open[inode] = true })
 		eachMapping(dir, func(_, inode uint64, _ bool) { open[inode] = true })
 	})
 	if err != nil {
