@@ -208,15 +208,22 @@ func (r *siteReader) deploy() {
 	r.machines[r.asked].well(r.on(r.asked, "skep status"))
 }
 
-// update takes the steps of docs/upgrade.md. The site and the backup of the release must outlast them.
+// update takes the steps of docs/upgrade.md. The site, each visit that it has confirmed meanwhile, and the backup of the
+// release must outlast them.
 func (r *siteReader) update() {
-	before := r.visit()
-	r.once("(?s)(: runs next.*){3}", "skep os update --all "+r.operator.nextUpdate())
+	update := r.operator.nextUpdate()
+	counts := []int{r.visit()}
+	visits := startVisitor(r.t, r.on(r.asked, r.curl))
+	r.once("(?s)(: runs next.*){3}", "skep os update --all "+update)
 	r.program = r.operator.binary
-	if after := r.visit(); after <= before {
-		r.t.Fatalf("after the update, visit %d follows visit %d", after, before)
-	}
 	r.once("", "skep swarm level --raise")
+	counts = append(counts, visits.stop()...)
+	counts = append(counts, r.visit())
+	for i := 1; i < len(counts); i++ {
+		if counts[i] <= counts[i-1] {
+			r.t.Fatalf("the update has lost rows: visit %d follows visit %d", counts[i], counts[i-1])
+		}
+	}
 	r.once("", "skep volume verify shop_pg")
 	r.once("", "skep volume backup shop_pg")
 	r.machines[r.asked].well(r.on(r.asked, "skep status"))
