@@ -518,8 +518,9 @@ func (n *Node) Settle(tb testing.TB, cause string) (reason string) {
 	return ""
 }
 
-// Timeout is how long a test waits for a condition.
-const Timeout = 60 * time.Second
+// Timeout is how long a test waits for a condition. It only ends a test that fails, and leaves room for a machine
+// that runs at a fraction of its speed for minutes, as a shared one can.
+const Timeout = 3 * time.Minute
 
 // FileText returns the text of the node file, with its placeholders.
 func (n *Node) FileText() string { return n.file }

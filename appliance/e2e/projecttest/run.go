@@ -114,7 +114,7 @@ func (r *run) settle(ctx context.Context, ended <-chan struct{}) error {
 	const (
 		pause = time.Second
 		// A chain of health checks takes minutes.
-		longest, quiet = 10 * time.Minute, nodetest.Timeout
+		longest, quiet = 10 * time.Minute, time.Minute
 		crashLoop      = 3
 	)
 	before, err := r.runner.state(ctx, r.Project)

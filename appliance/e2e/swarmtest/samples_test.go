@@ -103,14 +103,15 @@ func freshSample() sample {
 }
 
 // TestReleasedSamples boots each sample with today's binary, compares what it has with the release's own listings,
-// and then uses its data.
+// and then uses its data. No other test runs meanwhile: a sample starts dozens of containers, and with one node's
+// share of a busy machine it cannot list its backups within the product's time limit.
 func TestReleasedSamples(t *testing.T) {
-	t.Parallel()
 	binary := nodeBinary(t)
 	needs.Program(t, "curl")
 	needs.Program(t, "jq")
 	for _, s := range []sample{upgradedSample(), freshSample()} {
 		t.Run(s.name, func(t *testing.T) {
+			t.Parallel()
 			n := bootSample(t, binary, s)
 			for _, name := range s.listings {
 				n.compareListing(t, name)

@@ -142,7 +142,7 @@ func (p *patroni) replaceMachine() {
 func (p *patroni) awaitWell() {
 	p.tb.Helper()
 	p.awaitReplicas()
-	if problems, _ := p.manager.AwaitProblems(2*nodetest.Timeout, func(all []string) bool { return len(all) == 0 }); len(problems) > 0 {
+	if problems, _ := p.manager.AwaitProblems(nodetest.Timeout, func(all []string) bool { return len(all) == 0 }); len(problems) > 0 {
 		p.tb.Fatalf("problems: %s\n%s", problems, p.logs())
 	}
 }
@@ -187,11 +187,8 @@ func (p *patroni) restoreOldReplica() {
 		hasNoticed := func() bool {
 			return strings.Contains(p.skep().Run("service", "logs", "store_postgres"), "copies its data again")
 		}
-		// The standby watches itself for 40 seconds after it has started, which leaves too little of one timeout.
-		for round := 1; !nodetest.Eventually(hasNoticed); round++ {
-			if round == 3 {
-				p.tb.Fatal(p.logs())
-			}
+		if !nodetest.Eventually(hasNoticed) { // the standby first watches itself for 40 seconds
+			p.tb.Fatal(p.logs())
 		}
 		p.awaitReplicas()
 	})

@@ -70,7 +70,7 @@ func (r *recipes) load(archive string) {
 
 // try runs a command that may fail.
 func (r *recipes) try(command string) (string, error) {
-	ctx, cancel := context.WithTimeout(r.tb.Context(), 5*nodetest.Timeout)
+	ctx, cancel := context.WithTimeout(r.tb.Context(), 2*nodetest.Timeout)
 	defer cancel()
 	out, err := r.Try(ctx, command, "DOCKER_HOST="+r.manager.Host())
 	r.tb.Logf("%s $ %s\n%s", time.Now().Format(time.TimeOnly), command, out)

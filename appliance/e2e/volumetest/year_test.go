@@ -272,10 +272,7 @@ func (y *year) outgrowDisk() {
 	isTold := func() bool {
 		return slices.ContainsFunc(y.sent(), func(p problems.Problem) bool { return p.Kind == problems.DiskFilling })
 	}
-	for range 3 { // a problem must last for a minute
-		if nodetest.Eventually(isTold) {
-			return
-		}
+	if !nodetest.Eventually(isTold) { // a problem must last for a minute
+		y.tb.Error("no notice tells of the disk")
 	}
-	y.tb.Error("no notice tells of the disk")
 }

@@ -110,7 +110,7 @@ func (p *Page) Shell(n *nodetest.Node, command string) string {
 // Laptop is [Page.Shell] for the reader's own context, unless env selects a node.
 func (p *Page) Laptop(command string, env ...string) string {
 	p.tb.Helper()
-	ctx, cancel := context.WithTimeout(p.tb.Context(), 2*nodetest.Timeout)
+	ctx, cancel := context.WithTimeout(p.tb.Context(), nodetest.Timeout)
 	defer cancel()
 	began := time.Now()
 	out, err := p.Try(ctx, command, env...)
