@@ -148,7 +148,9 @@ func (w *walk) checkStatus(before []problem) error {
 // the operator after a full disk or a power cut, which the step mend checks. The other kinds report a past fault.
 func (w *walk) isSideEffect(p problem) bool {
 	kinds := []string{"volume-", "backup-", "release-failed", "service-crashes", "task-files-deleted", "earlier-states-deleted"}
-	return slices.ContainsFunc(kinds, func(prefix string) bool { return strings.HasPrefix(p.Kind, prefix) }) ||
+	// A leader that loses power while it removes old backups leaves its lock, which expires only after the walk has ended.
+	awaitsLock := p.Kind == "swarm-backup-failed" && strings.Contains(p.String(), "the repository is locked")
+	return awaitsLock || slices.ContainsFunc(kinds, func(prefix string) bool { return strings.HasPrefix(p.Kind, prefix) }) ||
 		slices.ContainsFunc(w.stacks(), func(stack string) bool { return strings.Contains(p.What, serviceOf(stack)) })
 }
 
