@@ -70,6 +70,8 @@ func TestPromotions(t *testing.T) {
 		blank   = volumes.DataDir{Node: "b", Key: "blank", Role: volumes.Copy, Lineage: "r:2", Taken: 8, Empty: true}
 		foreign = volumes.DataDir{Node: "c", Key: "foreign", Role: volumes.Aside, ID: "other", Lineage: "o:1", Written: 9}
 		stale   = volumes.DataDir{Node: "c", Key: "stale", Role: volumes.Aside, ID: "other", Lineage: "o:1", Written: 7}
+		lagging = volumes.DataDir{Node: "c", Key: "lagging", Role: volumes.Copy, ID: "old", Lineage: "f:2", Taken: 2}
+		beside  = object.Volume{Home: "a", Epoch: 1, Doubt: object.DoubtEarlier}
 		onA     = object.Volume{Home: "a", Epoch: 1}
 		behind  = object.Volume{Home: "a", Epoch: 1, Error: "behind"}
 		down    = states{"a": swarm.NodeStateDown}
@@ -108,6 +110,11 @@ func TestPromotions(t *testing.T) {
 			v: onA, dirs: dirs{home, aside}, choice: volumes.Choice{Data: map[string]string{"pg": aside.Handle()}, Replace: true}, want: "aside kept",
 		},
 		"a new volume takes a former swarm's newest": {dirs: dirs{its, former}, want: "former kept"},
+		"one that has started empty takes it, too, although it was set aside": {
+			v: beside, dirs: dirs{home, lagging, its}, want: "its kept",
+		},
+		"but not if a newer one is in place": {v: beside, dirs: dirs{home, former, its}, want: "former kept"},
+		"nor unrelated data":                 {v: beside, dirs: dirs{home, lagging, foreign}, want: "lagging kept"},
 		"what a later swarm has set aside beats an older disk": {
 			v: object.Volume{Home: "a", Epoch: 1, Error: "behind", Doubt: object.DoubtBehind}, dirs: dirs{image, heir}, want: "heir kept",
 		},

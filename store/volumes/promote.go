@@ -169,6 +169,8 @@ func eligible(s *store.Snapshot, v *object.Volume, d *DataDir, all []DataDir, wa
 		return false // it is taken only by its handle
 	case worksBesideEarlier && !isLocalVolume:
 		return true // it is that earlier data
+	case worksBesideEarlier && continuesEarlier(v, d, all):
+		return true // otherwise an old standby of the earlier volume would win against its home, which was set aside
 	}
 	// The rest was set aside, or is of an earlier volume. A user has left such data behind before,
 	// so it is proposed only on the node that was asked for, or if the volume has nothing better.
@@ -189,6 +191,14 @@ func eligible(s *store.Snapshot, v *object.Volume, d *DataDir, all []DataDir, wa
 	})
 	hasNothingBetter := hasNone || wentOn || outdoesEmptyCopies
 	return want.Node != "" || hasNothingBetter
+}
+
+// continuesEarlier reports whether d has writes that are missing from an earlier volume's data that is still in place.
+func continuesEarlier(v *object.Volume, d *DataDir, all []DataDir) bool {
+	return slices.ContainsFunc(all, func(o DataDir) bool {
+		isInPlace := o.Role == Home || o.Role == Closed || o.Role == Copy
+		return o.Name == v.Name && o.ID != v.ID && isInPlace && d.continues(o)
+	})
 }
 
 // homeHasFailed reports whether v's home has a failed disk. The node reports that, or else it shows when the node fails
