@@ -79,9 +79,10 @@ func (d *DataDir) Handle() string {
 
 // Serves reports whether the swarm currently uses d for v, as its home or as a copy.
 func (d *DataDir) Serves(v *object.Volume) bool {
-	isHomeOrCopy := d.Role == Home || d.Role == Closed || d.Role == Copy
-	return d.ID == v.ID && isHomeOrCopy
+	return d.ID == v.ID && d.isHomeOrCopy()
 }
+
+func (d *DataDir) isHomeOrCopy() bool { return d.Role == Home || d.Role == Closed || d.Role == Copy }
 
 // isHomeOf reports whether d is the home of v, according to v's record.
 func (d *DataDir) isHomeOf(v *object.Volume) bool {

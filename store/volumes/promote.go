@@ -196,8 +196,7 @@ func eligible(s *store.Snapshot, v *object.Volume, d *DataDir, all []DataDir, wa
 // continuesEarlier reports whether d has writes that are missing from an earlier volume's data that is still in place.
 func continuesEarlier(v *object.Volume, d *DataDir, all []DataDir) bool {
 	return slices.ContainsFunc(all, func(o DataDir) bool {
-		isInPlace := o.Role == Home || o.Role == Closed || o.Role == Copy
-		return o.Name == v.Name && o.ID != v.ID && isInPlace && d.continues(o)
+		return o.Name == v.Name && o.ID != v.ID && o.isHomeOrCopy() && d.continues(o)
 	})
 }
 
